@@ -12,6 +12,7 @@ mod races;
 mod retry_control;
 mod submission_options;
 mod token;
+mod waiters;
 
 use serde_json::Value;
 

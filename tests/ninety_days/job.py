@@ -18,7 +18,7 @@ def main() -> None:
     if "STINT_DESCRIBE" in os.environ:
         os.write(0, description().encode())
         return
-    known = (work, flaky, doomed, querying, snoozing, long, held, released, parent, tick, step, alarm, visit)
+    known = (work, flaky, doomed, querying, snoozing, long, held, released, parent, waiting, tick, step, alarm, visit)
     behaviors = {it.__name__: it for it in known}
     job = dict(os.environ)
     while True:
@@ -90,6 +90,20 @@ def parent(job: Variables) -> int:
         if "id" not in json.load(replica.getresponse()):
             return 1
     return 0
+
+
+def waiting(job: Variables) -> int:
+    """Submits a follow-up of its own action if it has one, and waits for it."""
+    from http.client import HTTPConnection
+
+    if piece := job.get("STINT_PARAM_NEXT"):
+        replica = HTTPConnection(job["STINT_ADDRESS"].split(",")[0].removeprefix("http://"))
+        headers = {"Authorization": f"Bearer {job['STINT_TOKEN']}"}
+        follow_up = {"action": job["STINT_ACTION"], "parameters": {"piece": piece}}
+        replica.request("POST", "/api/v0/jobs", json.dumps(follow_up), headers)
+        while "finishedAt" not in (answer := json.load(replica.getresponse())):
+            replica.request("GET", f"/api/v0/jobs/{answer['id']}?wait=30s", headers=headers)
+    return work(job)
 
 
 def visit(job: Variables) -> int:

@@ -5,11 +5,11 @@ from homes import pass_name_on
 from judges import judge_history
 from outages import overlook_outage
 from rollout import upgrade_in_place
-from routines import ROUTINES, ninety_days, render_thumbnails
+from routines import ROUTINES, check_out, ninety_days, render_thumbnails
 
 # The last release also repeats successful jobs in a bulk retry, forms no series without `prefetch`, and gives a
-# home to the next holder of its name.
-NEW_ROUTINES = (overlook_outage, render_thumbnails, pass_name_on)
+# home to the next holder of its name. A job that waits for another keeps its slot from it.
+NEW_ROUTINES = (overlook_outage, render_thumbnails, pass_name_on, check_out)
 
 
 def age_on_release(company: Company) -> None:

@@ -113,6 +113,12 @@ def close_books(company: Company) -> None:
     company.client.submit("books", {"piece": name})
 
 
+def check_out(company: Company) -> None:
+    """Submits a job that waits for another one while it holds their only slot."""
+    first, second = company.order("checkout"), company.order("checkout")
+    first.job = company.client.submit("checkout", {"piece": first.name, "next": second.name}).id
+
+
 def fail_refund(company: Company) -> None:
     company.submit(company.order("refund", must_fail=True))
 
@@ -158,6 +164,7 @@ ROUTINES: dict[Routine, int | None] = {
     charge_with_retries: None,
     close_books: None,
     render_thumbnails: 2,
+    check_out: 2,
     fail_refund: 3,
     overlook_outage: 2,
     snooze_for_days: 3,

@@ -133,6 +133,7 @@ pub(crate) fn subject(command: &Command) -> (&'static str, String) {
         Command::ReportProgress { job, .. } => ("ReportProgress", job.to_string()),
         Command::GiveToken { job, .. } => ("GiveToken", job.to_string()),
         Command::NumberChildren { run, .. } => ("NumberChildren", run.job.to_string()),
+        Command::ReportWaits(_) => ("ReportWaits", String::new()),
         Command::Register(new) => ("Register", new.worker.to_string()),
         Command::Offer(new) => ("Offer", new.worker.to_string()),
         Command::Confirm { worker, .. } => ("Confirm", worker.to_string()),

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use prost::Message as _;
-use stint_core::{ClaimScope, Command, Feature, Level, Parent, Timestamp};
+use stint_core::{ClaimScope, Command, Feature, Level, Parent, RunWait, Timestamp};
 use stint_proto::log::v1 as pb;
 use stint_proto::log::v1::proposal::Command as Case;
 
@@ -144,6 +144,7 @@ oneof! {
         ReportProgress { worker, epoch, job, lease, progress } => ReportProgress(ReportProgress),
         GiveToken { worker, epoch, job, lease, hash, submits } => GiveToken(GiveToken),
         NumberChildren { run with RUN, submissions } => NumberChildren(NumberChildren),
+        ReportWaits(waits) => ReportWaits(ReportWaits),
         Finish { worker, epoch, runs } => Finish(Finish),
         Leave { worker, epoch } => Leave(WorkerRef),
         Expire { worker, epoch, renewal } => Expire(Expire),
@@ -207,6 +208,10 @@ fn encode_claim(worker: u64, epoch: u64, scope: &ClaimScope) -> Case {
 
 fn decode_claim(worker: u64, epoch: u64, scope: ClaimScope) -> Decoded<Command> {
     Ok(Command::Claim { worker: from_wire(worker)?, epoch: from_wire(epoch)?, scope })
+}
+
+record! {
+    RunWait => RunWait { run with RUN, awaited }
 }
 
 const RUN: Format<Parent, Option<pb::Parent>> =

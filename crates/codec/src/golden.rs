@@ -15,6 +15,8 @@ use super::{
     encode_answer, encode_chunks, encode_command, encode_header, encode_job, level_of, stamp,
 };
 
+mod waiting;
+
 const COMMANDS: &str = include_str!("../tests/golden/commands.hex");
 const SIGNATURES: &str = include_str!("../tests/golden/signatures.hex");
 const RENAMES: &str = include_str!("../tests/golden/renames.hex");

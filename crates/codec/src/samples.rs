@@ -19,6 +19,7 @@ pub(crate) mod rules;
 pub(crate) mod secrets;
 pub(crate) mod series;
 pub(crate) mod time;
+pub(crate) mod waiting;
 pub(crate) mod workflows;
 
 use std::sync::Arc;
@@ -155,6 +156,7 @@ pub(crate) fn command_name(command: &Command) -> &'static str {
         Command::ReportProgress { .. } => "report_progress",
         Command::GiveToken { .. } => "give_token",
         Command::NumberChildren { .. } => "number_children",
+        Command::ReportWaits(_) => "report_waits",
         Command::Register(_) => "register",
         Command::Offer(_) => "offer",
         Command::Confirm { .. } => "confirm",

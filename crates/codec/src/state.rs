@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use prost::Message;
 use stint_core::{
-    ActionName, Job, JobId, Level, ListKey, Parts, Shared, State, Timestamp, WorkerId,
+    ActionName, Job, JobId, Level, ListKey, Loan, Parts, Reservation, Shared, State, Timestamp,
+    WorkerId,
 };
 use stint_proto::log::v1 as pb;
 
@@ -52,12 +53,15 @@ header! {
     declared_number,
     secret_key,
     secrets_revision,
+    overtakes,
 }
 
 record! {
     (u64, JobId) => EndedJob (sequence, job)
     (ActionName, Timestamp) => PatientAction (action, until_ms)
     (ActionName, WorkerId) => LastWorker (action, worker)
+    Loan => Loan { lender, awaited, until: until_ms, borrowers }
+    Reservation => Reservation { job, worker, capacity, limits, since: since_ms, until: until_ms }
 }
 
 convert! {
@@ -155,6 +159,8 @@ impl Restored {
         extend(&mut parts.retired_credentials, chunk.retired_credentials)?;
         extend(&mut parts.shared_secrets, chunk.shared_secrets)?;
         extend(&mut parts.numbered_children, chunk.numbered_children)?;
+        extend(&mut parts.loans, chunk.loans)?;
+        extend(&mut parts.reservations, chunk.reservations)?;
         extend(&mut parts.identities, chunk.identities)?;
         extend(&mut parts.secrets, chunk.secrets)?;
         extend(&mut parts.paused, chunk.paused)?;
@@ -279,6 +285,8 @@ pub fn encode_chunks(parts: Parts) -> impl Iterator<Item = Vec<u8>> + Send {
         section(parts.shared_secrets, |chunk| &mut chunk.shared_secrets),
         section(parts.numbered_children, |chunk| &mut chunk.numbered_children),
         section(parts.identities, |chunk| &mut chunk.identities),
+        section(parts.loans, |chunk| &mut chunk.loans),
+        section(parts.reservations, |chunk| &mut chunk.reservations),
     ];
     let chunks = std::iter::from_fn(move || {
         let mut encoded = encode_jobs(&mut jobs);

@@ -41,6 +41,7 @@ mod hold;
 mod lease;
 mod level;
 mod lines;
+mod loan;
 mod maintenance;
 mod members;
 mod new_job;
@@ -99,6 +100,7 @@ impl State {
         // shared limit.
         declare::retain::release(self, &events);
         self.update_reservations(before, &mut events);
+        self.review_queue(&mut events);
         self.jobs.update_some();
         self.meter = Meter::default();
         Outcome { reply, events }
@@ -159,6 +161,7 @@ impl State {
             Command::NumberChildren { run, submissions } => {
                 family::number_children(self, run, &submissions)
             }
+            Command::ReportWaits(waits) => loan::report(self, events, waits),
             Command::Finish { worker, epoch, runs } => {
                 finish::finish(self, events, worker, epoch, runs)
             }

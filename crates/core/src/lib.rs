@@ -32,7 +32,7 @@
 //! 6. Invalid input produces a [`Refusal`], never a panic.
 //! 7. At most one live job holds a given action's unique key ([`Policy`]).
 //! 8. No attempt starts at or after its job's `expires_at`.
-//! 9. No claim exceeds a [`Limit`] that is in force when the claim is applied.
+//! 9. No claim exceeds a [`Limit`] that is in force when the claim is applied, except by a [`Loan`].
 //! 10. Each notifier reports a job's final failure once, individually or in a [`Storm`] summary.
 //! 11. A job is only claimed by a worker that its own and its action's [`Placement`] allow.
 //! 12. Each step of a [`Workflow`] is released once, after its predecessors, or ends with a recorded reason.

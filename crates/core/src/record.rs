@@ -72,6 +72,7 @@ mod time;
 mod token;
 mod usage;
 mod values;
+mod waiting;
 mod worker;
 mod workflow;
 
@@ -171,6 +172,7 @@ pub use time::{ParseTimeoutError, Span, Timeout, Timestamp};
 pub use token::{FIRST_USER, NewToken, RUN_TOKEN_PREFIX, Role, Token, TokenHash};
 pub use usage::{Progress, ReportedProgress, Usage};
 pub use values::ValueRules;
+pub use waiting::{Loan, Reservation, RunWait};
 pub use worker::{Draining, Fencing, Profile, Worker, WorkerStatus};
 pub use workflow::{
     Adopted, ForEach, Repairs, Resume, Step, StepError, StepKind, Template, WaitBy, When, Workflow,

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use crate::record::{
     ActionConfig, ActionName, Alarm, Calendar, Cron, Epoch, Event, Events, Generation, Job, JobId,
-    LastRevision, LeaseId, Level, QueuePause, Refusal, SetName, Settings, Status, TimeJump,
-    Timestamp, Token, TokenId, Worker, WorkerId,
+    LastRevision, LeaseId, Level, QueuePause, Refusal, Reservation, SetName, Settings, Status,
+    TimeJump, Timestamp, Token, TokenId, Worker, WorkerId,
 };
 
 mod alarms;
@@ -88,7 +88,8 @@ use limiters::Limiters;
 use load::Load;
 pub(crate) use members::Members;
 use preference::Preferences;
-use queue::Queue;
+use queue::{Loans, Queue};
+pub(crate) use queue::{Picked, SortBy};
 use recent::Recent;
 use remote_workers::RemoteWorkers;
 pub(crate) use rename::NewNames;
@@ -130,6 +131,11 @@ pub struct State {
     pub(crate) index: Index,
     pub(crate) submitters: shared::Submitters,
     pub(crate) queue: Queue,
+    pub(crate) loans: Loans,
+    /// Keyed by job.
+    pub(crate) reservations: BTreeMap<JobId, Reservation>,
+    /// See [`Parts::overtakes`].
+    pub(crate) overtakes: u64,
     /// The claimable jobs after `due_cursor`, in the order in which they become due.
     pub(crate) later: BTreeSet<ListKey>,
     /// The claimable jobs that have an expiry time, earliest first.
@@ -208,6 +214,7 @@ impl State {
             .chain(of_workers)
             .chain(of_flows)
             .chain([backfill, self.maintenances.deadline])
+            .chain(self.reservations().map(|it| Some(it.until)))
             .flatten()
             .min()
     }
@@ -339,7 +346,7 @@ impl State {
         let (was_running, flow_keys) = (slot.counts_as_running(), FlowKeys::of(slot));
         let holder = teams::lease_holder(slot);
         let (had_key, hold_key) = (slot.held_key().is_some(), HoldKey::of(slot));
-        let series_key = SeriesKey::of(slot);
+        let (series_key, had_lease) = (SeriesKey::of(slot), slot.lease().is_some());
         f(Arc::make_mut(slot));
         let job = Arc::clone(slot);
         if had_key != job.held_key().is_some() {
@@ -358,6 +365,9 @@ impl State {
         self.flows.update(flow_keys, &job);
         self.alarms.update(alarm, &job);
         self.series.update(series_key, &job);
+        if had_lease && job.lease().is_none() {
+            self.loans.remove(id);
+        }
         if had_run != job.holds_slot() {
             self.limiters.count_run(&job.spec.action, !had_run);
             self.teams.count_slots(&self.limiters, &job);

@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use stint_core::Span;
-
 /// The capacity of a worker's update queue: a claim and a cancellation for every job that it can hold. A
 /// worker that falls further behind is resynchronized.
 pub(crate) const UPDATES_MAX: usize = 40_000;
@@ -17,10 +15,6 @@ pub(crate) const OFFERS_MAX: usize = 4;
 /// How long an offer reserves its jobs. After that they are offered to others, since the worker may be
 /// frozen.
 pub(crate) const OFFER_TIMEOUT: Duration = Duration::from_millis(100);
-
-/// The least and the most time between two searches for jobs that time has released. Each visits all running jobs and
-/// waiting workers.
-pub(crate) const REOPEN_INTERVALS: [Span; 2] = [Span::from_ms(1_000), Span::from_ms(60_000)];
 
 /// How long a claim waits for a submission. Its worker may freeze meanwhile, and a shutdown waits for it.
 pub(crate) const STANDING_CLAIM_TIME: Duration = Duration::from_millis(200);

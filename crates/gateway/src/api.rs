@@ -41,6 +41,7 @@ mod queues;
 mod quotas;
 mod retries;
 mod run_stats;
+mod run_waits;
 mod secrets;
 pub(crate) mod selection;
 mod settings;
@@ -104,6 +105,7 @@ use follow::Hub;
 use jobs::expect_done;
 use offers::Offers;
 use problems::{KINDS, Reads, Scope, Search};
+use run_waits::RunWaits;
 use waiters::Waiters;
 
 /// The permits that a log stream, watch or wait holds: one for the replica and one for its connection.
@@ -133,6 +135,7 @@ pub(crate) struct Api {
     hub: Arc<Hub>,
     followers: Arc<Quota>,
     waiters: Waiters,
+    run_waits: Arc<RunWaits>,
     earlier_children: children::EarlierChildren,
     /// One permit for each id of each open wait.
     awaited: Arc<Quota>,
@@ -161,6 +164,7 @@ impl Api {
             hub: Arc::new(Hub::default()),
             followers: Arc::new(Quota::new(config.followers_max, followers_each)),
             waiters: Waiters::default(),
+            run_waits: Arc::default(),
             earlier_children: children::EarlierChildren::default(),
             awaited: Arc::new(Quota::new(limits::AWAITED_JOBS_MAX, limits::AWAITED_JOBS_MAX / 2)),
             clients: Arc::new(Clients::new(config)),
@@ -174,11 +178,12 @@ impl Api {
         }
     }
 
-    /// Forwards job events to log followers and waiters until the gateway stops. Call it once.
+    /// Forwards job events to log followers and waiters, and reports the waits of runs, until the gateway stops. Call it once.
     pub(crate) async fn run_hub(&self) {
         let waiters = self.waiters.run(&self.replica, self.stopping.clone());
-        futures_util::future::join(self.hub.run(&self.replica, self.stopping.clone()), waiters)
-            .await;
+        let run_waits = self.run_waits.run(&self.replica, self.stopping.clone());
+        let followers = self.hub.run(&self.replica, self.stopping.clone());
+        futures_util::future::join3(followers, waiters, run_waits).await;
     }
 
     /// Updates the metrics from log events until the gateway stops. Call it once.

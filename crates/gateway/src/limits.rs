@@ -10,8 +10,9 @@ mod failures;
 mod grpc;
 mod runs;
 mod stalled;
+mod waits;
 
-pub(crate) use {failures::*, grpc::*, runs::*, stalled::*};
+pub(crate) use {failures::*, grpc::*, runs::*, stalled::*, waits::*};
 
 /// The maximum number of jobs in a page, which is typically about a megabyte of JSON.
 pub(crate) const PAGE_MAX: u64 = 1_000;

@@ -14,7 +14,7 @@ import { dismissButton } from "./retry.js";
 import { groupRow, remarks, withGroups } from "./unresolved.js";
 
 const GRAVE = ["critical", "failing", "missing", "failed", "stuck", "dead"];
-const ON_PURPOSE = ["paused", "maintenance", "draining"];
+const ON_PURPOSE = ["paused", "maintenance", "draining", "waiting"];
 // The status of the jobs that an item of this kind counts.
 const COUNTED = { failed: "error,worker_dead,worker_shutdown", stuck: "waiting", late: "waiting", slow: "running", paused: "waiting" };
 
@@ -92,7 +92,7 @@ function pageOf(item) {
 function links({ kind, action, count, jobID, retryID }) {
   const link = (label, name, href) => h("a.button", { href, "data-name": name }, label);
   return [
-    jobID && (["late", "stuck", "approval"].includes(kind) ? link(kind === "approval" ? "Review" : "Job", "job", `/jobs/${jobID}`) : link("Output", "job", `/jobs/${jobID}#output`)),
+    jobID && (["late", "stuck", "approval", "waiting"].includes(kind) ? link(kind === "approval" ? "Review" : "Job", "job", `/jobs/${jobID}`) : link("Output", "job", `/jobs/${jobID}#output`)),
     COUNTED[kind] && count > (jobID ? 1 : 0) && link("Jobs", "jobs", `/jobs${query({ action, status: COUNTED[kind], due: COUNTED[kind] === "waiting" || "" })}`),
     retryID && link("View retry", "retry", `/jobs/${retryID}`),
   ];

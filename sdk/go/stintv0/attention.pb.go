@@ -334,7 +334,8 @@ type AttentionItem struct {
 	// The kind of problem: critical (the cluster accepts no changes), failing (until the next success), missing
 	// (no success within `expect_every`), failed (jobs without a schedule, for 24 hours or until a success),
 	// stuck (no worker can run the jobs, or runs are in a deadlock), late, slow, dead, saturated, paused, draining,
-	// hole (no job has covered some of a schedule's time), warning, maintenance, or approval (a step waits for a person).
+	// hole (no job has covered some of a schedule's time), warning, maintenance, approval (a step waits for a person), or
+	// waiting (room is reserved for a job, or a running job waits for a queued one).
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// The type of the affected object: schedule, action, check, notifier, queue, worker or cluster.
 	Subject string `protobuf:"bytes,2,opt,name=subject,proto3" json:"subject,omitempty"`

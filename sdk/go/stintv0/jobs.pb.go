@@ -1783,7 +1783,7 @@ type SubmitJobRequest struct {
 	// the same job, and reusing the key for a different submission is a conflict. Over HTTP, send it as the
 	// Idempotency-Key header, except for jobs in a batch.
 	IdempotencyKey string `protobuf:"bytes,8,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
-	// From 0 to 100, 50 by default. A job with a higher priority is queued as if it had been due earlier.
+	// From 0 to 100, 50 by default. Higher ones start first, but the oldest jobs get one start in ten.
 	Priority *uint32 `protobuf:"varint,40,opt,name=priority,proto3,oneof" json:"priority,omitempty"`
 	// An optional key of at most 128 bytes. If the action has an unfinished job with this key, that job is
 	// returned and no new one is created. If it is due later than this submission, it moves to the earlier time.

@@ -1,5 +1,6 @@
 //! Checks that capacity is never exceeded. After every entry, the capacity used by a worker's jobs must equal
 //! the state's counter and fit the worker's total. If an operator has lowered the total, usage must not grow.
+//! A job that runs in the place of its waiter does not count against the total.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,18 +24,22 @@ impl Capacities {
         for worker_state in &entry.workers {
             let worker = worker_state.worker;
             let mut used: BTreeMap<String, u64> = BTreeMap::new();
-            let mut slots = BTreeSet::new();
+            let (mut borrowed, mut slots) = (BTreeMap::<&str, u64>::new(), BTreeSet::new());
             let held = entry.leases.iter().filter(|held_lease| held_lease.worker == worker);
             for held_lease in held.filter(|it| slots.insert((it.slot, &it.need))) {
                 for (name, amount) in held_lease.need.iter() {
                     *used.entry(name.to_owned()).or_default() += amount;
+                    *borrowed.entry(name).or_default() +=
+                        amount * u64::from(held_lease.is_borrowed);
                 }
             }
             for (name, amount) in &used {
                 let total = worker_state.capacity.amount(name);
                 let usage = worker_state.usage.as_ref().map(|(in_use, _)| in_use.amount(name));
                 let used_before = before.get(&worker).map_or(0, |before| before.amount(name));
-                if *amount > total.max(used_before) || usage.is_some_and(|usage| usage != *amount) {
+                if amount - borrowed[name.as_str()] > total.max(used_before)
+                    || usage.is_some_and(|usage| usage != *amount)
+                {
                     report(format!(
                         "worker {worker} uses {amount} of {name} (total {total}, counter {usage:?})"
                     ));

@@ -218,12 +218,20 @@ pub struct Entry {
 }
 
 impl Entry {
+    pub(crate) fn is_borrowed(&self, job: JobId) -> bool {
+        self.leases.iter().any(|held| held.job == job && held.is_borrowed)
+    }
+
     /// Builds an entry from its events and the resulting state.
     pub fn after(state: &State, events: &[Event]) -> Self {
+        let mut leases = HeldLease::collect_from(state.jobs());
+        for held in &mut leases {
+            held.is_borrowed = state.loans().any(|loan| loan.borrowers.contains(&held.job));
+        }
         Self {
             time: state.now(),
             events: events.into(),
-            leases: HeldLease::collect_from(state.jobs()),
+            leases,
             workers: state.workers().map(|worker| WorkerSnapshot::of(worker)).collect(),
             rules: state.rules().cloned().collect(),
             storms: state.storms().cloned().collect(),
@@ -284,6 +292,8 @@ pub struct HeldLease {
     pub outlives_lease: bool,
     /// The first lease of its series, or else its own. Leases with the same value share a slot.
     pub slot: LeaseId,
+    /// Whether the job has started in the place of one that waits for it, and so shares what that one holds.
+    pub is_borrowed: bool,
 }
 
 impl HeldLease {
@@ -298,6 +308,7 @@ impl HeldLease {
                 need: job.need(),
                 outlives_lease: attempt.traits.disconnect_timeout.is_some(),
                 slot: job.extra().series.map_or(attempt.lease, |place| place.first),
+                is_borrowed: false,
             })
         });
         open.collect()

@@ -71,7 +71,7 @@ impl Limits {
         self.now_ms = entry.time.as_ms();
         for event in entry.events.iter() {
             let Event::Claimed(job) = event else { continue };
-            if let Some(limit) = self.exceeded_limit(job) {
+            if let Some(limit) = self.exceeded(job, entry.is_borrowed(job.id)) {
                 report(format!("claiming job {} exceeds {limit}", job.id));
             }
             self.start(job);
@@ -85,6 +85,11 @@ impl Limits {
 
     /// Returns the limit that this job would exceed if it started now.
     pub fn exceeded_limit(&self, job: &Job) -> Option<String> {
+        self.exceeded(job, false)
+    }
+
+    /// A job that starts in the place of its waiter needs no slot, but is subject to rates.
+    fn exceeded(&self, job: &Job, is_borrowed: bool) -> Option<String> {
         if slot_of(job) != job.lease() {
             return (!self.fits_series(job)).then(|| "its prefetch".to_owned());
         }
@@ -92,7 +97,7 @@ impl Limits {
             let mut slots = BTreeSet::new();
             let holders = self.running.iter().filter(|other| slots.insert(slot_of(other)));
             let running = holders.filter(|other| counts_toward(other)).count();
-            u32::try_from(running).unwrap_or(u32::MAX) >= max
+            !is_borrowed && u32::try_from(running).unwrap_or(u32::MAX) >= max
         };
         for rule_key in self.rules_for(job) {
             let ActionLimits { own: Limit { max_running, rate }, per_key, .. } =

@@ -2,6 +2,7 @@
 //!
 //! Start with `plan.rs`, which says what a seed enables, and then `generator.rs`. `cluster.rs` takes each command
 //! through the code that a real entry passes, `oracles.rs` checks its effects, and `work.rs` bounds its cost.
+//! `progress.rs` has a generator of its own, for jobs that wait for jobs.
 //!
 //! `cargo test -p stint-commands` plays a few fixed seeds and logs, or all with `STINT_TESTS=all`. With
 //! `-- --ignored --nocapture`, it plays new seeds, and needs
@@ -36,6 +37,7 @@ mod old_rules;
 mod oracles;
 mod plan;
 mod previous_level;
+mod progress;
 mod recording;
 mod search;
 mod work;

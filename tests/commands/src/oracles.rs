@@ -92,6 +92,13 @@ impl Oracles {
         outcome.events.iter().for_each(|event| check_code_fits(event, after));
         self.steps.watch(command, &outcome.events, after, is_pending);
         if let Some(model) = &mut self.model {
+            let claimed = outcome.events.iter().filter(|it| matches!(it, Event::Claimed(_)));
+            model.observed.claimed = claimed.filter_map(Event::job).map(|job| job.id).collect();
+            model.observed.needs = after.jobs().map(|job| (job.id, job.need())).collect();
+            let now: Vec<_> = after.reservations().cloned().collect();
+            let mut ended = std::mem::replace(&mut model.observed.reservations, now.clone());
+            ended.retain(|it| !now.contains(it) && outcome.events.contains(&Event::LimitFreed));
+            model.observed.ended = ended;
             expect(comparison::compare_outcomes(outcome, &model.apply(at.as_ms(), command)));
             expect(Comparison { state: after, model }.compare_records());
         }

@@ -1,6 +1,7 @@
-//! The commands that a cluster of feature level 8 could not propose.
+//! The commands that a cluster of an earlier feature level could not propose.
 //!
-//! A history that starts at that level stands for the log that an upgrade finds, so it must not have them.
+//! A history that starts at the previous level stands for the log that an upgrade finds, so it must not have them. Above the
+//! floor, the commands name their own levels. Level 8 is only for recorded failures, and for recording old rules.
 
 use stint_core::{
     Bulk, Command, CronPolicy, DeclaredChange, Level, Missed, NewJob, Overlap, Rule, SecretsChange,

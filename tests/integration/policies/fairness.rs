@@ -9,9 +9,6 @@ use serde_json::Value;
 use crate::support::records::unix_ms;
 use crate::support::{Cluster, Options, wait_for};
 
-/// The head start that one level of priority gives.
-const STEP_MS: u64 = 36_000;
-
 /// Much longer than the period in which urgent jobs may overtake the other job.
 const TIMEOUT: Duration = Duration::from_mins(10);
 
@@ -53,7 +50,7 @@ fn flood(cluster: &Cluster, should_stop: &AtomicBool) -> Vec<String> {
 }
 
 #[test]
-fn urgent_jobs_overtake_only_within_their_head_start() {
+fn the_oldest_job_gets_a_share_of_the_starts() {
     let cluster = Cluster::start(&Options {
         capacity: "{ a = 1 }",
         actions: ACTIONS,
@@ -87,16 +84,8 @@ fn urgent_jobs_overtake_only_within_their_head_start() {
         let job = cluster.job(0, id);
         let job_scheduled_ms = job["scheduledAt"].as_str().map(unix_ms).expect("invalid time");
         let is_before = started_ms(&job).is_some_and(|at| at < low_started_ms);
-        let is_after = started_ms(&job).is_none_or(|at| at > low_started_ms);
-        assert!(
-            !is_before || job_scheduled_ms < scheduled_ms + STEP_MS,
-            "a late urgent job overtook {low}: {job}"
-        );
-        assert!(
-            !is_after || job_scheduled_ms >= scheduled_ms + STEP_MS,
-            "an early urgent job was overtaken by {low}: {job}"
-        );
         overtakers += usize::from(is_before && job_scheduled_ms > scheduled_ms);
     }
-    assert!(overtakers > 20, "only {overtakers} of {} urgent jobs overtook it", urgent.len());
+    // The turns of the oldest job are at most 13 starts apart.
+    assert!((1..13).contains(&overtakers), "{overtakers} later jobs overtook it");
 }

@@ -17,10 +17,11 @@ pub(crate) async fn run(caller: &Caller, is_strict: bool) -> anyhow::Result<Exit
         Output::Table => failed_runs(caller, &found.items).await,
         Output::Json => BTreeSet::new(),
     };
-    // Waiting for a person is the normal course of a workflow, and must not fail a health check.
-    let has_problem = found.items.iter().any(|item| item.kind != "approval")
-        || found.unresolved.as_ref().is_some_and(|work| work.total > 0)
-        || is_strict && !found.forecasts.is_empty();
+    // Waiting for a person or for room is the normal course of work, and must not fail a health check.
+    let has_problem =
+        found.items.iter().any(|item| !["approval", "waiting"].contains(&&*item.kind))
+            || found.unresolved.as_ref().is_some_and(|work| work.total > 0)
+            || is_strict && !found.forecasts.is_empty();
     let exit = if has_problem { Exit::Failed } else { Exit::Done };
     keep_exit(caller.printer.attention(&found, &runs), exit)
 }

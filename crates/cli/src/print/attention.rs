@@ -171,7 +171,7 @@ fn commands(item: &v0::AttentionItem, is_run: bool) -> Vec<String> {
         ("approval", _) if has_job => {
             ["get", "approve", "reject"].map(|verb| format!("job {verb} {job}")).into()
         }
-        ("late", _) if has_job => vec![format!("job get {job}")],
+        ("late" | "waiting", _) if has_job => vec![format!("job get {job}")],
         ("slow", _) if has_job => vec![format!("job logs -f {job}"), format!("job cancel {job}")],
         ("paused", _) | (_, "notifier") => Vec::new(),
         ("stuck", _) if has_job => vec![format!("job steps {job}"), format!("job cancel {job}")],

@@ -93,6 +93,7 @@ impl SpaceClass {
             | Command::Claim { .. }
             | Command::GiveToken { .. }
             | Command::NumberChildren { .. }
+            | Command::ReportWaits(_)
             | Command::Finish { .. }
             | Command::Leave { .. }
             | Command::Expire { .. }

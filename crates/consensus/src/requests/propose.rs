@@ -71,6 +71,7 @@ fn is_idempotent(command: &Command) -> bool {
         | Command::Resume { .. }
         | Command::GiveToken { .. }
         | Command::NumberChildren { .. }
+        | Command::ReportWaits(_)
         | Command::Register(_)
         | Command::Offer(_)
         | Command::Confirm { .. }

@@ -185,7 +185,7 @@ pub struct Submit {
     /// Repeating a submission with the same key returns the same job. 1 to 255 visible ASCII characters.
     #[arg(long, value_name = "KEY", value_parser = NonEmptyStringValueParser::new())]
     pub idempotency_key: Option<String>,
-    /// Priority from 0 to 100. Each level moves the job ahead in the queue as if it were due 36 s earlier.
+    /// Priority from 0 to 100. Higher ones start first, but the oldest jobs get one start in ten.
     #[arg(long, value_name = "LEVEL", value_parser = clap::value_parser!(u32).range(0..=100))]
     pub priority: Option<u32>,
     /// If the action has an unfinished job with this key, return that job instead of creating one.

@@ -22,6 +22,7 @@ pub(crate) fn advance(state: &mut State, at: Timestamp, events: &mut Events) {
     let opened = state.limiters.open(state.now);
     if !opened.is_empty() {
         state.queue.candidates.release(&opened);
+        state.limiters.owners(&opened).for_each(|action| state.queue.ready.mark(action));
         events.push(Event::LimitFreed);
     }
 }

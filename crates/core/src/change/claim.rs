@@ -8,7 +8,7 @@ use crate::record::{
     Alarm, Answer, Attempt, ClaimScope, Epoch, Event, Events, Job, JobId, LeaseId, OldRule,
     Refusal, Reply, SeriesPlace, Status, WorkerId, limits,
 };
-use crate::state::State;
+use crate::state::{Picked, SortBy, State};
 
 /// Leases the first jobs in the queue that the worker offers, that fit its free capacity and that the
 /// cluster's limits allow. A selected job that has expired is canceled instead.
@@ -24,47 +24,132 @@ pub(crate) fn claim(
     if !worker.is_confirmed {
         return Err(Refusal::NotConfirmed(id));
     }
-    let picked: Vec<_> = state
-        .pick(worker, scope)
-        .into_iter()
-        .filter_map(|job| state.jobs.get(&job))
-        .map(|record| {
-            let offer = state.offer_by(worker, &record.spec.action);
-            let mut traits = offer.map_or_default(|offer| offer.traits);
-            traits.disconnect_timeout = disconnect::timeout_for(state, worker, record);
-            (record.id, traits)
-        })
-        .collect();
-    let host = worker
-        .host()
-        .filter(|_| !state.level.replays(OldRule::NoHostNames))
-        .unwrap_or_default()
-        .to_owned();
-    let has_timeout = picked.iter().any(|(_, traits)| traits.disconnect_timeout.is_some());
-    disconnect::count_claim(state, id, has_timeout);
-    let held = |state: &State| state.worker(id).map_or(0, |worker| worker.runs.len());
-    let (before, mut firsts) = (held(state), Vec::new());
-    for (job, traits) in &picked {
-        if !may_start(state, events, *job, id) {
-            continue;
+    let host = worker.host().filter(|_| !state.level.replays(OldRule::NoHostNames));
+    let (host, before) = (host.unwrap_or_default().to_owned(), worker.runs.len());
+    let mut claim = Claim {
+        worker: id,
+        epoch,
+        host,
+        scope,
+        selected: 0,
+        has_timeout: false,
+        firsts: Vec::new(),
+    };
+    state.index_ready(events);
+    claim.start_preferred(state, events);
+    claim.start_queued(state, events);
+    disconnect::count_claim(state, id, claim.has_timeout);
+    prefetch(state, events, id, &claim.firsts, scope.lengths());
+    let held = state.worker(id).map_or(0, |worker| worker.runs.len());
+    Ok(Reply::Claimed { count: u32::try_from(held.saturating_sub(before)).unwrap_or(u32::MAX) })
+}
+
+/// A claim in progress.
+struct Claim<'a> {
+    worker: WorkerId,
+    epoch: Epoch,
+    host: String,
+    scope: &'a ClaimScope,
+    /// The number of jobs that it has selected, including those that could not start.
+    selected: usize,
+    /// Whether one of them has a `disconnect_timeout`.
+    has_timeout: bool,
+    /// The started jobs that may get a series.
+    firsts: Vec<Arc<Job>>,
+}
+
+impl Claim<'_> {
+    /// Starts the jobs that go ahead of the queue. They get no series, which would run other jobs on their loan.
+    fn start_preferred(&mut self, state: &mut State, events: &mut Events) {
+        for id in state.preferred_jobs() {
+            let has_room = self.scope.max() == 0 || self.selected < self.scope.max();
+            let worker = state.workers.get(&self.worker).filter(|_| has_room);
+            if let Some(lenders) =
+                worker.and_then(|it| state.lenders_for(id, Some((it, self.scope))))
+                && !self.start(state, events, &[id]).is_empty()
+            {
+                state.borrow(id, &lenders);
+            }
         }
-        let attempt = Attempt {
-            number: 0,
-            worker: id,
-            host: host.clone(),
-            epoch,
-            lease: LeaseId::default(),
-            traits: *traits,
-            started_at: state.now,
-            end: None,
-            usage: None,
-        };
-        firsts.extend(grant(state, events, *job, attempt, None));
     }
-    prefetch(state, events, id, &firsts, scope.lengths());
-    Ok(Reply::Claimed {
-        count: u32::try_from(held(state).saturating_sub(before)).unwrap_or(u32::MAX),
-    })
+
+    /// Starts jobs in the order of the queue, and makes the reservations of those in between that do not fit.
+    fn start_queued(&mut self, state: &mut State, events: &mut Events) {
+        for round in 0..=limits::RESERVING_ROUNDS_MAX {
+            let left = self.scope.max().saturating_sub(self.selected);
+            if left == 0 && self.scope.max() > 0 {
+                return;
+            }
+            let may_reserve = round < limits::RESERVING_ROUNDS_MAX;
+            let mut picked = self.pick(state, left, SortBy::Priority, may_reserve);
+            if may_reserve && left > 0 && !picked.jobs.is_empty() && state.has_priorities() {
+                let oldest = self.pick(state, picked.jobs.len(), SortBy::Age, true);
+                let mut overtaken = state.overtaken(&picked.jobs, &oldest.jobs);
+                let turns =
+                    state.count_overtakes(if overtaken.is_empty() { 0 } else { picked.jobs.len() });
+                overtaken.truncate(turns);
+                if oldest.reservation.is_some() {
+                    picked.reservation = oldest.reservation;
+                }
+                if !overtaken.is_empty() {
+                    // The other starts have been counted, so they do not compete with the oldest jobs again.
+                    let started = self.start(state, events, &overtaken);
+                    self.firsts.extend(started);
+                    let rest = picked.jobs.len().saturating_sub(overtaken.len());
+                    let jobs =
+                        (rest > 0).then(|| self.pick(state, rest, SortBy::Priority, true).jobs);
+                    (picked.jobs, picked.is_partial) = (jobs.unwrap_or_default(), true);
+                }
+            }
+            let started = self.start(state, events, &picked.jobs);
+            self.firsts.extend(started);
+            if let Some(reservation) = picked.reservation {
+                state.put_reservation(events, reservation);
+            }
+            if !picked.is_partial {
+                return;
+            }
+        }
+    }
+
+    fn pick(&self, state: &State, max: usize, by: SortBy, may_reserve: bool) -> Picked {
+        let scope = self.scope.rest(max, self.selected);
+        state.workers.get(&self.worker).map_or_default(|it| state.pick(it, &scope, by, may_reserve))
+    }
+
+    /// Leases those of the selected jobs that can still start, and returns them.
+    fn start(&mut self, state: &mut State, events: &mut Events, ids: &[JobId]) -> Vec<Arc<Job>> {
+        let Some(worker) = state.workers.get(&self.worker) else { return Vec::new() };
+        let with_traits = |job: &Arc<Job>| {
+            let offer = state.offer_by(worker, &job.spec.action);
+            let mut traits = offer.map_or_default(|offer| offer.traits);
+            traits.disconnect_timeout = disconnect::timeout_for(state, worker, job);
+            (job.id, traits)
+        };
+        let jobs: Vec<_> =
+            ids.iter().filter_map(|id| state.jobs.get(id)).map(with_traits).collect();
+        let mut started = Vec::new();
+        for (job, traits) in jobs {
+            self.selected += 1;
+            self.has_timeout |= traits.disconnect_timeout.is_some();
+            if !may_start(state, events, job, self.worker) {
+                continue;
+            }
+            let attempt = Attempt {
+                number: 0,
+                worker: self.worker,
+                host: self.host.clone(),
+                epoch: self.epoch,
+                lease: LeaseId::default(),
+                traits,
+                started_at: state.now,
+                end: None,
+                usage: None,
+            };
+            started.extend(grant(state, events, job, attempt, None));
+        }
+        started
+    }
 }
 
 /// Gives a job the next lease, with the other values of `attempt`.
@@ -76,6 +161,7 @@ fn grant(
     series: Option<SeriesPlace>,
 ) -> Option<Arc<Job>> {
     state.last_lease = LeaseId(state.last_lease.0 + 1);
+    state.end_reservation(events, job);
     let (id, lease, now) = (attempt.worker, state.last_lease, state.now);
     let revision = state.revision_of_action(&state.jobs.get(&job)?.spec.action);
     let job = state.change(job, |job| {

@@ -13,6 +13,7 @@ pub(crate) fn raise(state: &mut State, events: &mut Events, to: Level) -> Answer
             state.start_identities();
         }
         let from = std::mem::replace(&mut state.level, to);
+        state.update_ranking();
         if !from.supports(Feature::HeldJobs) {
             hold::hold_restored_work(state, events);
         }

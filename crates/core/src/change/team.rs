@@ -148,6 +148,7 @@ pub(crate) fn take_effect(state: &mut State, number: u64) -> bool {
     }
     let held = state.flows_without_storage();
     state.teams = state.build_teams(accounts(state));
+    state.queue.ready.clear();
     state.continue_flows(held);
     state.index_invited_workers();
     // Otherwise a later team of the same name would inherit these tokens.

@@ -22,6 +22,11 @@ impl CapacityMap {
         })
     }
 
+    /// Checks whether both have some of the same resource.
+    pub(crate) fn overlaps(&self, other: &Self) -> bool {
+        self.iter().any(|(name, amount)| amount > 0 && other.amount(name) > 0)
+    }
+
     /// Returns the amount for `name`, or zero if it is absent.
     pub fn amount(&self, name: &str) -> u64 {
         self.0.as_ref().and_then(|map| map.get(name)).copied().unwrap_or(0)

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::record::{Command, Epoch, Exemption, WorkerId};
+use crate::record::{Command, Epoch, Exemption, WorkerId, limits};
 
 /// The jobs that a claim asks for, besides notifications.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,6 +22,24 @@ impl ClaimScope {
     /// Creates the scope of up to `max` jobs, without asking for series.
     pub const fn up_to(max: u32) -> Self {
         Self::Any { max, lengths: BTreeMap::new() }
+    }
+
+    /// Returns the most slots to fill.
+    pub(crate) fn max(&self) -> usize {
+        let (Self::Any { max, .. } | Self::Exempt(Exemption { max, .. })) = *self;
+        usize::try_from(max.min(limits::CLAIM_MAX)).unwrap_or(usize::MAX)
+    }
+
+    /// Returns the scope for up to `left` jobs, after `started` have started.
+    pub(crate) fn rest(&self, left: usize, started: usize) -> Self {
+        let [max, started] = [left, started].map(|it| u32::try_from(it).unwrap_or(u32::MAX));
+        match self {
+            Self::Any { .. } => Self::up_to(max),
+            Self::Exempt(all) => Self::Exempt(Exemption {
+                max,
+                first_runs_max: all.first_runs_max.saturating_sub(started),
+            }),
+        }
     }
 
     /// Returns the length of the series that it asks for, by action.

@@ -9,8 +9,8 @@ use crate::record::{
     Incarnation, JobId, JobResult, JobSpec, LeaseId, Level, LineBatch, MaintenanceId,
     MembersChange, NewCron, NewJobExtra, NewLines, NewMaintenance, NewToken, Origin, Parameters,
     Parent, Policy, Previous, Profile, Progress, RemoteWorkersChange, Report, RetryChain,
-    RunOptions, Saturation, SecretsChange, SettingsChange, Span, Start, TeamName, TimeReset,
-    Timestamp, TokenHash, TokenId, Usage, WorkerId,
+    RunOptions, RunWait, Saturation, SecretsChange, SettingsChange, Span, Start, TeamName,
+    TimeReset, Timestamp, TokenHash, TokenId, Usage, WorkerId,
 };
 
 mod level;
@@ -117,6 +117,8 @@ pub enum Command {
     },
     /// Numbers a run's submissions of the same work from 0, so that each takes the place of another earlier child.
     NumberChildren { run: Parent, submissions: Vec<ChildSubmission> },
+    /// Reports up to [`crate::limits::LOANS_PER_ENTRY_MAX`] runs that wait for other jobs. Ended runs are ignored.
+    ReportWaits(Vec<RunWait>),
     /// Reports the outcomes of a worker's runs.
     Finish { worker: WorkerId, epoch: Epoch, runs: Vec<Finished> },
     /// Reports that a worker's host is saturated, or no longer is.

@@ -434,12 +434,6 @@ impl Job {
         self.extra().snoozed_until.unwrap_or(self.scheduled_at)
     }
 
-    /// Returns its sort key in the queue of its shape, lowest first. Backdating a job does not move it
-    /// forward.
-    pub(crate) fn place(&self) -> (Timestamp, u64) {
-        (self.policy.priority.place(self.claimable_at().max(self.created_at)), self.sequence)
-    }
-
     /// Checks whether it is too late to start an attempt.
     pub(crate) fn has_expired(&self, now: Timestamp) -> bool {
         self.policy.expires_at.is_some_and(|expires_at| expires_at <= now)

@@ -5,6 +5,7 @@ mod declarations;
 mod details;
 mod failures;
 mod maintenance;
+mod queue;
 mod secrets;
 mod submissions;
 mod teams;
@@ -17,6 +18,7 @@ pub use declarations::*;
 pub use details::*;
 pub use failures::*;
 pub use maintenance::*;
+pub use queue::*;
 pub use secrets::*;
 pub use submissions::*;
 pub use teams::*;
@@ -42,13 +44,8 @@ pub const SHARED_MAX: usize = 4_096;
 /// because they can all enter the queue at once.
 pub const SHAPES_PER_ACTION_MAX: usize = 1_024;
 
-/// The head start in the queue per priority level. At 36 s the full range is one hour, which is enough to
-/// overtake a backlog without starving it.
+/// The head start in the queue per priority level, without [`crate::Feature::StoredWaits`].
 pub const PRIORITY_STEP: Span = Span::from_ms(36 * 1_000);
-
-/// The head start of the highest priority over the lowest. A job is never overtaken by one that is due more
-/// than this much later.
-pub const PRIORITY_SPAN: Span = Span::from_ms(100 * PRIORITY_STEP.as_ms());
 
 /// The longest unique key. Each live job may have one, and the index holds a second copy.
 pub const UNIQUE_KEY_BYTES_MAX: usize = 128;

@@ -53,10 +53,7 @@ impl Job {
     }
 }
 
-/// A queue priority, implemented as a head start of [`limits::PRIORITY_STEP`] per level.
-///
-/// A job's position is therefore fixed when it is created. Starvation is impossible, because a job can only
-/// be overtaken by jobs that are due at most [`limits::PRIORITY_SPAN`] later.
+/// A queue priority. Higher ones start first, but the oldest jobs get a share of the starts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, GetSize)]
 pub struct Priority(u8);
 
@@ -74,7 +71,7 @@ impl Priority {
         self.0
     }
 
-    /// Returns the queue position of a job with this priority that is due at `at`. Lower values run first.
+    /// Returns the position of a job that is due at `at`, without [`crate::Feature::StoredWaits`]. Lower values run first.
     pub(crate) fn place(self, at: Timestamp) -> Timestamp {
         let levels = u64::from(Self::MAX.0 - self.0);
         at.plus(Span::from_ms(levels * limits::PRIORITY_STEP.as_ms()))
@@ -101,7 +98,7 @@ mod tests {
         assert!(high.place(at) < low.place(at));
         assert_eq!(Priority::MAX.place(at), at);
         let lowest = Priority::new(0).expect("a level");
-        assert_eq!(lowest.place(at), at.plus(limits::PRIORITY_SPAN));
+        assert_eq!(lowest.place(at), at.plus(Span::from_ms(3_600_000)));
         assert_eq!(Priority::default().level(), 50);
         assert_eq!(Priority::new(101), None);
         assert_eq!(Priority::new(256), None);

@@ -22,6 +22,10 @@ pub enum Violation {
     Queued(JobId, Status),
     #[error("the queues hold {queued} jobs, but {claimable} jobs are claimable")]
     QueueCount { queued: usize, claimable: usize },
+    #[error("the queued jobs of action \"{0}\" are missing from the index for claims")]
+    Overlooked(ActionName),
+    #[error("job {0} has a loan but no lease, or a reservation but is not queued")]
+    Wait(JobId),
     #[error("job {0} is running, but its worker does not hold its lease")]
     RunWithoutWorker(JobId),
     #[error("worker {0} holds lease {2}, but job {1} is not running under that lease")]
@@ -148,6 +152,7 @@ pub fn check(state: &State) -> Result<(), Violation> {
     if !state.series_are_valid() {
         return Err(Violation::Series);
     }
+    check_waits(state)?;
     check_family(state)?;
     if let Some(job) = state.invalid_flow().or_else(|| state.overlooked_run()) {
         return Err(Violation::Flow(job));
@@ -240,6 +245,17 @@ fn check_job(state: &State, job: &Job) -> Result<(), Violation> {
     let has = |name| job.spec.parameters.as_ref().is_some_and(|all| all.contains_key(name));
     let has_all = job.from_config.iter().all(has) && job.defaulted.iter().all(|what| job.has(what));
     if has_all { Ok(()) } else { Err(Violation::FromConfig(job.id)) }
+}
+
+fn check_waits(state: &State) -> Result<(), Violation> {
+    if let Some(action) = state.overlooked_action() {
+        return Err(Violation::Overlooked(action.clone()));
+    }
+    let lenders = state.loans().map(|loan| loan.lender);
+    let ended = lenders.filter(|id| state.jobs.get(id).is_none_or(|job| job.lease().is_none()));
+    let is_queued = |id: &JobId| state.jobs.get(id).is_some_and(|job| state.queue.contains(job));
+    let left = state.reservations.keys().copied().filter(|id| !is_queued(id));
+    ended.chain(left).next().map_or(Ok(()), |job| Err(Violation::Wait(job)))
 }
 
 /// Checks the links between parents and children, and the run tokens.

@@ -114,6 +114,35 @@ impl Limiters {
         self.of_action.get(action).map_or(&[], Vec::as_slice)
     }
 
+    /// Returns the limiter of the action's own limit.
+    pub(super) fn own(&self, action: &str) -> Option<usize> {
+        self.of(action).first().copied().filter(|at| self.owners(&[*at]).next().is_some())
+    }
+
+    /// Returns the limiters of the shared limits that the action uses.
+    pub(super) fn pools(&self, action: &str) -> impl Iterator<Item = usize> + use<'_> {
+        self.of(action).iter().copied().skip(usize::from(self.own(action).is_some()))
+    }
+
+    /// Returns the actions whose own limits these limiters are.
+    pub(crate) fn owners(&self, limiters: &[usize]) -> impl Iterator<Item = &ActionName> {
+        limiters.iter().filter_map(|at| {
+            if let RuleKey::Limits(action) = &self.all.get(at)?.bucket.of {
+                Some(action)
+            } else {
+                None
+            }
+        })
+    }
+
+    /// Checks whether one of the action's rates allows no start now.
+    pub(super) fn lacks_token(&self, action: &str, now: Timestamp) -> bool {
+        let mut all = self.of(action).iter().filter_map(|at| self.all.get(at));
+        all.any(|it| {
+            it.limit.rate.is_some_and(|rate| rate.starts_left(it.bucket.full_at_us, now) == 0)
+        })
+    }
+
     /// Checks whether the action has a limit of any kind.
     pub(crate) fn is_limited(&self, action: &str) -> bool {
         self.of_action.contains_key(action)

@@ -6,16 +6,16 @@ use std::sync::Arc;
 use crate::record::{
     ActionConfig, ActionName, Alarm, Backfill, Bucket, Calendar, Consequence, Cron, DeclaredAction,
     DeclaredRule, FailureGroup, Generation, Health, Invitation, Job, JobId, LastRevision, LeaseId,
-    Level, Maintenance, NumberedChild, QueuePause, RemovedWork, RemovedWorker, SecretKey, SetName,
-    Settings, SharedSecretLines, StoredSecret, Storm, Subject, SubjectId, SubjectName, TeamAccount,
-    TimeJump, Timestamp, Token, Worker, WorkerId, WorkerInvitation,
+    Level, Loan, Maintenance, NumberedChild, QueuePause, RemovedWork, RemovedWorker, Reservation,
+    SecretKey, SetName, Settings, SharedSecretLines, StoredSecret, Storm, Subject, SubjectId,
+    SubjectName, TeamAccount, TimeJump, Timestamp, Token, Worker, WorkerId, WorkerInvitation,
 };
 use crate::state::child_numbers::ChildNumbers;
 use crate::state::holds::Holds;
 use crate::state::invariant::{self, Violation};
 use crate::state::maintenance::Maintenances;
 use crate::state::{
-    Credentials, Declared, Failures, Index, ListKey, Load, Members, Preferences, Recent,
+    Credentials, Declared, Failures, Index, ListKey, Load, Members, Preferences, Queue, Recent,
     RemoteWorkers, Retained, RetainedRule, Roster, Secrets, State,
 };
 
@@ -102,6 +102,10 @@ pub struct Parts {
     pub last_workers: BTreeMap<ActionName, WorkerId>,
     /// The actions whose last run was short.
     pub short_actions: Vec<ActionName>,
+    pub loans: Vec<Loan>,
+    pub reservations: Vec<Reservation>,
+    /// The number of starts that priority has decided since the queue was last empty.
+    pub overtakes: u64,
     pub level: Level,
 }
 
@@ -129,6 +133,8 @@ impl State {
             numbered_children: self.family.numbers.parts(),
             recently_ended: self.recent.iter().collect(),
             failures: self.failures.parts(),
+            loans: self.loans().cloned().collect(),
+            reservations: self.reservations().cloned().collect(),
             ..self.parts_without_jobs()
         }
     }
@@ -195,6 +201,9 @@ impl State {
             reserved: self.preferences.reserved.clone(),
             last_workers: self.preferences.last_workers.clone(),
             short_actions: self.short_actions.iter().cloned().collect(),
+            loans: Vec::new(),
+            reservations: Vec::new(),
+            overtakes: self.overtakes,
             level: self.level,
         }
     }
@@ -238,6 +247,9 @@ impl State {
             members: Members::from_parts(parts.invitations, parts.removed),
             paused: parts.paused.into_iter().collect(),
             maintenances: Maintenances::new(parts.maintenances),
+            queue: Queue::at(parts.level),
+            reservations: parts.reservations.into_iter().map(|it| (it.job, it)).collect(),
+            overtakes: parts.overtakes,
             level: parts.level,
             ..Self::default()
         };
@@ -268,6 +280,7 @@ impl State {
         state.holds = Holds::of(state.jobs.values());
         state.family.numbers = ChildNumbers::from_parts(parts.numbered_children);
         parts.healths.into_iter().for_each(|health| state.healths.put(health));
+        parts.loans.into_iter().for_each(|loan| state.loans.put(loan));
         parts.storms.into_iter().for_each(|storm| state.storms.put(storm));
         state.preferences =
             Preferences { reserved: parts.reserved, last_workers: parts.last_workers };

@@ -1,32 +1,64 @@
 //! The queue of due jobs, organized so that a claim never scans jobs that it cannot take.
 //!
 //! Jobs with the same action and [`Shape`] share a subqueue: if its first job does not fit a worker, none
-//! does. A claim inspects only the head of each subqueue, so its cost does not grow with the queue length.
+//! does. A claim inspects only the heads of subqueues, and `ready` sorts those, so its cost grows neither with
+//! the queue length nor with the number of actions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use crate::record::{
-    ActionName, BUILT_IN_ACTIONS, Job, JobId, PerKey, QueuePause, QueueStatus, Timestamp,
+    ActionName, BUILT_IN_ACTIONS, Events, Job, JobId, Level, PerKey, Priority, QueuePause,
+    QueueStatus,
 };
 use crate::state::maps::move_entry;
 use crate::state::{Runner, Shape, State};
 
 mod exempt;
+mod heads;
 mod keyed;
+mod loans;
 mod open;
+mod order;
 mod pick;
+mod ready;
 mod reservation;
+mod reserving;
 mod runs;
 mod turns;
 
 use keyed::Keyed;
+pub(super) use loans::Loans;
 use open::{OpenJobs, QueuedJob};
-pub(super) use reservation::TrialClaims;
+pub(crate) use order::SortBy;
+use order::{Order, Ranking};
+pub(crate) use pick::Picked;
+use ready::Ready;
 use runs::RunCandidates;
 
-/// The claim order from [`Job::place`]: the due time adjusted for priority, then the creation order.
-pub(crate) type Order = (Timestamp, u64);
+/// A number of queued jobs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+struct Count {
+    all: usize,
+    /// Those whose priority is not the default.
+    with_priority: usize,
+}
+
+impl Count {
+    fn of(job: &Job) -> Self {
+        Self { all: 1, with_priority: usize::from(job.policy.priority != Priority::default()) }
+    }
+
+    const fn add(&mut self, other: Self) {
+        self.all += other.all;
+        self.with_priority += other.with_priority;
+    }
+
+    const fn subtract(&mut self, other: Self) {
+        self.all -= other.all;
+        self.with_priority -= other.with_priority;
+    }
+}
 
 /// The queued jobs of one shape.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -51,7 +83,10 @@ pub(crate) struct Queue {
     /// The per-key state of each action that has a per-key limit.
     keyed: BTreeMap<ActionName, Keyed>,
     /// The number of queued jobs of each action.
-    counts: BTreeMap<ActionName, usize>,
+    counts: BTreeMap<ActionName, Count>,
+    total: Count,
+    ranking: Ranking,
+    pub(crate) ready: Ready,
     /// The actions that have queued runs.
     workflows: BTreeSet<ActionName>,
     /// The actions that have other queued jobs.
@@ -60,7 +95,18 @@ pub(crate) struct Queue {
 }
 
 impl Queue {
+    pub(crate) fn at(level: Level) -> Self {
+        Self { ranking: Ranking::at(level), ..Self::default() }
+    }
+
+    fn place(&self, job: &Job) -> Order {
+        self.ranking.place(job)
+    }
+
     pub(crate) fn insert(&mut self, job: &Job) {
+        let place = self.place(job);
+        self.ready.mark(&job.spec.action);
+        self.total.add(Count::of(job));
         if job.workflow_run().is_some() {
             self.workflows.insert(job.spec.action.clone());
             self.candidates.add(&job.spec.action);
@@ -68,9 +114,9 @@ impl Queue {
             self.for_workers.insert(job.spec.action.clone());
         }
         if let Some(count) = self.counts.get_mut(&job.spec.action) {
-            *count += 1;
+            count.add(Count::of(job));
         } else {
-            self.counts.insert(job.spec.action.clone(), 1);
+            self.counts.insert(job.spec.action.clone(), Count::of(job));
         }
         let lines = match self.shapes.get_mut(&job.spec.action) {
             Some(lines) => lines,
@@ -79,19 +125,17 @@ impl Queue {
         if let Some(keyed) = self.keyed.get_mut(&job.spec.action) {
             keyed.insert(lines, job);
         } else {
-            lines
-                .entry(Shape::of(job))
-                .or_default()
-                .open
-                .insert(job.place(), QueuedJob::of(job, 0));
+            lines.entry(Shape::of(job)).or_default().open.insert(place, QueuedJob::of(job, 0));
         }
     }
 
     /// Removes a job and returns whether it was queued. If the job is now running, it counts against its key.
     pub(crate) fn remove(&mut self, job: &Job) -> bool {
+        let place = self.place(job);
         let Some(lines) = self.shapes.get_mut(&job.spec.action) else { return false };
+        self.ready.mark(&job.spec.action);
         let shape = Shape::of(job);
-        let open = lines.get_mut(&shape).and_then(|line| line.open.remove(job.place()));
+        let open = lines.get_mut(&shape).and_then(|line| line.open.remove(place));
         let mut was_in = open.is_some();
         match (self.keyed.get_mut(&job.spec.action), open) {
             (Some(keyed), Some(open)) if job.holds_slot() => keyed.start(lines, job, open.key),
@@ -112,11 +156,13 @@ impl Queue {
                 self.for_workers.remove(&job.spec.action);
             }
         }
+        let removed = if was_in { Count::of(job) } else { Count::default() };
+        self.total.subtract(removed);
         if lines.is_empty() {
             self.shapes.remove(&job.spec.action);
             self.counts.remove(&job.spec.action);
         } else if let Some(count) = self.counts.get_mut(&job.spec.action) {
-            *count -= usize::from(was_in);
+            count.subtract(removed);
         }
         self.reconsider_runs(&job.spec.action);
         was_in
@@ -136,6 +182,7 @@ impl Queue {
 
     /// Frees a slot for the next job with the same key when a run ends.
     pub(crate) fn end_run(&mut self, job: &Job) {
+        self.ready.mark(&job.spec.action);
         if let Some(keyed) = self.keyed.get_mut(&job.spec.action) {
             keyed.end(
                 self.shapes.get_mut(&job.spec.action).unwrap_or(&mut WaitingLines::new()),
@@ -147,6 +194,7 @@ impl Queue {
 
     /// Counts a job against its key if it gets a slot without a start: from its series, or after a hold.
     pub(crate) fn inherit_slot(&mut self, job: &Job) {
+        self.ready.mark(&job.spec.action);
         if let Some(keyed) = self.keyed.get_mut(&job.spec.action) {
             keyed.add_run(
                 self.shapes.get_mut(&job.spec.action).unwrap_or(&mut WaitingLines::new()),
@@ -165,17 +213,20 @@ impl Queue {
     ) {
         self.shapes.remove(action);
         self.keyed.remove(action);
-        self.counts.remove(action);
+        self.total.subtract(self.counts.remove(action).unwrap_or_default());
+        self.ready.mark(action);
         self.workflows.remove(action);
         self.for_workers.remove(action);
         let running = jobs.clone().filter(|job| job.holds_slot());
-        self.keyed.extend(limit.map(|limit| (action.into(), Keyed::new(limit, running))));
+        self.keyed
+            .extend(limit.map(|limit| (action.into(), Keyed::new(limit, self.ranking, running))));
         jobs.filter(|job| job.is_claimable() && job.hold().is_none())
             .for_each(|job| self.insert(job));
     }
 
     /// Moves the subqueues of an action to a name that has none.
     pub(crate) fn rename(&mut self, from: &ActionName, to: &ActionName) {
+        self.ready.clear();
         move_entry(&mut self.shapes, from, to);
         move_entry(&mut self.keyed, from, to);
         move_entry(&mut self.counts, from, to);
@@ -201,7 +252,7 @@ impl Queue {
 
     pub(crate) fn contains(&self, job: &Job) -> bool {
         let open = self.open_jobs(&job.spec.action, &Shape::of(job));
-        open.is_some_and(|open| open.contains(job.place()) || self.is_parked(job))
+        open.is_some_and(|open| open.contains(self.place(job)) || self.is_parked(job))
     }
 
     /// Returns the actions that have queued jobs.
@@ -237,7 +288,7 @@ impl Queue {
         shape: &Shape,
         fits: impl Fn(JobId) -> bool,
     ) -> Option<JobId> {
-        let (_, job) = self.open_jobs(action, shape)?.fitting(&fits).next()?;
+        let (_, job) = self.open_jobs(action, shape)?.next_fitting(None, &fits)?;
         fits(job.id).then_some(job.id)
     }
 
@@ -256,15 +307,24 @@ impl Queue {
 
     /// Returns the number of queued jobs of the action.
     pub(crate) fn len_of(&self, action: &str) -> usize {
-        self.counts.get(action).copied().unwrap_or(0)
+        self.counts.get(action).map_or(0, |count| count.all)
     }
 
-    pub(crate) fn len(&self) -> usize {
-        self.counts.values().sum()
+    pub(crate) const fn len(&self) -> usize {
+        self.total.all
     }
 }
 
 impl State {
+    /// Updates all that the queue stores about its waits, at the end of an entry.
+    pub(crate) fn review_queue(&mut self, events: &mut Events) {
+        self.review_reservations(events);
+        self.index_ready(events);
+        if self.queue.len() == 0 {
+            self.overtakes = 0;
+        }
+    }
+
     /// Returns the paused queues, sorted by action.
     pub fn paused(&self) -> impl Iterator<Item = (&str, &QueuePause)> {
         self.paused.iter().map(|(action, pause)| (action.as_str(), pause))

@@ -214,6 +214,7 @@ impl State {
             account.capacities.values_mut().for_each(|action| rename(action, names));
         }
         self.teams = self.build_teams(accounts);
+        self.queue.ready.clear();
     }
 }
 

@@ -5,7 +5,8 @@
 use std::sync::Arc;
 
 use crate::record::{
-    Backfill, Health, Job, Rewind, Span, Subject, TimeJump, Timestamp, Worker, WorkerStatus, limits,
+    Backfill, Health, Job, Loan, Rewind, Span, Subject, TimeJump, Timestamp, Worker, WorkerStatus,
+    limits,
 };
 use crate::state::flows::FlowKeys;
 use crate::state::queue::Queue;
@@ -72,7 +73,11 @@ impl State {
                 *slot = Arc::new(job);
             }
         }
-        (self.queue, self.due_cursor) = (Queue::default(), ListKey::end_of(by.to));
+        (self.queue, self.due_cursor) = (Queue::at(self.level), ListKey::end_of(by.to));
+        self.reservations.clear();
+        for loan in self.loans().cloned().collect::<Vec<_>>() {
+            self.loans.put(Loan { until: loan.until.min(by.to), ..loan });
+        }
         self.later.clear();
         self.preferences.reserved.clear();
         let claimable = self.jobs.values().filter(|job| job.is_claimable());

@@ -209,16 +209,22 @@ impl State {
         let limits = self.limits_by_action();
         self.limiters = self.build_limiters(&limits, buckets);
         self.queue.reconsider_all_runs();
+        self.queue.ready.clear();
         let keyed = self.queue.keyed_actions().chain(limits.keys()).cloned();
         for action in keyed.collect::<BTreeSet<_>>() {
             let per_key = limits.get(&action).and_then(|limits| limits.per_key.as_ref());
             if per_key != self.queue.per_key(&action) {
-                let keys = self.index.keys(Some(&action), None).into_iter().flatten();
-                let jobs = keys.filter_map(|key| self.jobs.get(&key.id)).map(Arc::as_ref);
-                let jobs = jobs.filter(|job| !self.later.contains(&ListKey::due(job)));
-                self.queue.set_per_key(&action, per_key.cloned(), jobs);
+                self.requeue_action(&action, per_key.cloned());
             }
         }
+    }
+
+    /// Rebuilds the subqueues of an action.
+    pub(super) fn requeue_action(&mut self, action: &str, per_key: Option<PerKey>) {
+        let keys = self.index.keys(Some(action), None).into_iter().flatten();
+        let jobs = keys.filter_map(|key| self.jobs.get(&key.id)).map(Arc::as_ref);
+        let jobs = jobs.filter(|job| !self.later.contains(&ListKey::due(job)));
+        self.queue.set_per_key(action, per_key, jobs);
     }
 
     /// Stops limiting an action that has no jobs. Unlike [`Self::apply_limits`] it does not visit other rules.

@@ -9,7 +9,6 @@ use crate::record::{
     Selector, TeamWait, Timestamp, Worker, WorkerId, limits,
 };
 use crate::state::limiters::Passed;
-use crate::state::queue::TrialClaims;
 use crate::state::{ListKey, Runner, Shape, State};
 
 /// The reason why a waiting job has not started.
@@ -189,14 +188,13 @@ impl fmt::Display for Sum<'_> {
 #[derive(Debug)]
 pub struct Waits<'a> {
     state: &'a State,
-    /// The wait reason of due jobs, by action and shape, and one of their workers if all are outdated.
-    known: BTreeMap<(ActionName, Shape), WaitReason>,
-    trials: TrialClaims,
+    /// The wait reason of due jobs by action and shape, and workers that have room for them if any room is reserved.
+    known: BTreeMap<(ActionName, Shape), (WaitReason, Vec<&'a Worker>)>,
 }
 
 impl<'a> Waits<'a> {
     pub const fn new(state: &'a State) -> Self {
-        Self { state, known: BTreeMap::new(), trials: TrialClaims::new() }
+        Self { state, known: BTreeMap::new() }
     }
 
     /// Returns the reason why the due jobs of an action wait.
@@ -228,10 +226,14 @@ impl<'a> Waits<'a> {
             return Some(WaitReason::Paused(job.spec.action.clone()));
         }
         let kind = (job.spec.action.clone(), Shape::of(job));
-        let reason = self
-            .known
-            .entry(kind)
-            .or_insert_with_key(|(action, shape)| state.why_due(action, shape));
+        let (reason, workers) = self.known.entry(kind).or_insert_with_key(|(action, shape)| {
+            let reason = state.why_due(action, shape);
+            let may_be_reserved = reason == WaitReason::Soon && !state.reservations.is_empty();
+            (
+                reason,
+                if may_be_reserved { state.workers_with_room(action, shape) } else { Vec::new() },
+            )
+        });
         if let Some(reason) = state.why_no_workspace(job) {
             return Some(reason);
         }
@@ -244,12 +246,7 @@ impl<'a> Waits<'a> {
                 | WaitReason::Saturated { .. }
         );
         let own = has_workers.then(|| state.why_no_code(job).or_else(|| state.why_limited(job)));
-        // A new job is not worth a trial claim.
-        let is_overdue =
-            *reason == WaitReason::Soon && job.has_process() && job.due_since() < state.now;
-        let own = own
-            .flatten()
-            .or_else(|| is_overdue.then(|| state.why_reserved(job, &mut self.trials)).flatten());
+        let own = own.flatten().or_else(|| state.why_reserved(job, workers));
         Some(own.unwrap_or_else(|| reason.clone()))
     }
 }

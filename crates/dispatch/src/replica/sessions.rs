@@ -4,12 +4,11 @@
 //! must not evict the original. Epochs in the log tell them apart.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use stint_consensus::Replica;
-use stint_core::{Event, Job, LeaseId, State, Status, Timestamp, Worker, WorkerId};
+use stint_core::{Event, Feature, Job, LeaseId, State, Status, Timestamp, Worker, WorkerId};
 use stint_worker_api::{Error, Update, Want, WorkerState};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
@@ -17,7 +16,7 @@ use tokio::time::Instant;
 use super::offers::{OfferQueue, SessionId};
 use super::queries::results_key;
 use super::races::Races;
-use crate::limits::{REOPEN_INTERVALS, SESSIONS_PER_WORKER_MAX, STANDING_SEARCH_MAX};
+use crate::limits::{SESSIONS_PER_WORKER_MAX, STANDING_SEARCH_MAX};
 
 #[derive(Default)]
 pub(super) struct Sessions {
@@ -26,9 +25,8 @@ pub(super) struct Sessions {
     /// The sessions that missed an update. They get nothing until they are resynchronized.
     behind: BTreeSet<SessionId>,
     queue: OfferQueue,
-    /// The log times at which no reservation ends by itself. Outside them, which includes after a reset of the clock, all
-    /// workers look for jobs again. Their renewals keep the log's time moving.
-    without_lapse: Range<Timestamp>,
+    /// The minute in which all workers last looked for jobs, while the feature level has no stored reservations.
+    opened_minute: u64,
     is_closed: bool,
 }
 
@@ -101,7 +99,7 @@ impl Sessions {
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "other events do not affect workers")]
     pub(super) fn handle_event(&mut self, state: &State, time: Timestamp, event: &Event) {
-        if ends_reservation(state, event) {
+        if !has_stored_waits(state) && ends_reservation(state, event) {
             self.queue.open_all();
         }
         match event {
@@ -167,9 +165,9 @@ impl Sessions {
 
     /// Resynchronizes the sessions that fell behind, once they have drained most of their queue.
     pub(super) fn catch_up(&mut self, state: &State, time: Timestamp) {
-        if !self.without_lapse.contains(&state.now()) {
-            let [soonest, latest] = REOPEN_INTERVALS.map(|span| state.now().plus(span));
-            self.without_lapse = state.now()..state.next_lapse().clamp(soonest, latest);
+        let minute = time.as_ms() / 60_000;
+        if !has_stored_waits(state) && std::mem::replace(&mut self.opened_minute, minute) != minute
+        {
             self.queue.open_all();
         }
         for session in self.behind.clone() {
@@ -294,6 +292,11 @@ fn worker_state(worker: &Worker, time: Timestamp) -> Update {
     let stops_in =
         stops_at.map(|at| Duration::from_millis(at.as_ms().saturating_sub(time.as_ms())));
     Update::WorkerState(WorkerState { epoch: worker.epoch, status: worker.status, stops_in })
+}
+
+/// Checks whether the log announces the end of each reservation. During an upgrade, it does not yet.
+fn has_stored_waits(state: &State) -> bool {
+    state.level().supports(Feature::StoredWaits)
 }
 
 /// Checks whether a job that may have kept capacity or a limit from others no longer waits for it.

@@ -258,6 +258,9 @@ impl Api {
         let _slot = self.acquire_call_slot(caller).await?;
         let job =
             self.follow_retries(caller, self.existing(id).await?, |_| !follows_retries).await?;
+        if !job.is_finished() {
+            self.run_waits.count_poll(caller, job.id);
+        }
         self.view_with_result(caller, job).await
     }
 

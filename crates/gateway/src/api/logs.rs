@@ -6,6 +6,7 @@ use stint_core::{Job, JobId, Line, Status, Stream, Timestamp};
 use stint_proto::v0;
 
 use super::follow::{Following, JobUpdate};
+use super::run_waits::OpenWait;
 use super::{Api, ApiError, Caller, StreamPermits};
 use crate::limits;
 
@@ -60,6 +61,8 @@ pub(crate) struct LogReader {
 struct Follower {
     following: Following,
     _permit: StreamPermits,
+    /// Set if a run follows the job.
+    by_run: Option<OpenWait>,
 }
 
 impl Api {
@@ -99,7 +102,8 @@ impl Api {
 
     async fn follow(&self, caller: &Caller, id: JobId) -> Result<Follower, ApiError> {
         let permit = self.admit_stream(caller)?;
-        Ok(Follower { following: self.hub.follow(id).await?, _permit: permit })
+        let following = self.hub.follow(id).await?;
+        Ok(Follower { following, _permit: permit, by_run: self.run_waits.open(caller, id) })
     }
 
     /// Returns the job and whether it has finished, which is the case if it has left the state.
@@ -150,6 +154,7 @@ impl LogReader {
         (self.job, self.is_final) = match &mut self.follower {
             Some(follower) => {
                 follower.following = self.api.hub.follow(retry.id).await?;
+                follower.by_run = self.api.run_waits.open(&self.caller, retry.id);
                 self.api.read_for_follower(retry.id).await?
             }
             None => (retry, true),

@@ -19,6 +19,7 @@ mod schedules;
 mod search;
 #[cfg(test)]
 pub(super) mod tests;
+mod waiting;
 mod workers;
 
 use stint_consensus::WarningKind;

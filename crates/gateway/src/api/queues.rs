@@ -65,7 +65,7 @@ impl Api {
         Ok(usual.filter(|(_, usual)| *usual >= RATE_STEP).collect())
     }
 
-    /// Returns what limits each of these queues. They share the trial claims, each of which visits all queues.
+    /// Returns what limits each of these queues. It locks the state for a few of them at a time.
     pub(crate) fn queue_limits(&self, queues: &[QueueStatus]) -> Vec<Option<WaitReason>> {
         let mut all = Vec::new();
         for chunk in queues.chunks(NAMES_STEP) {

@@ -10,6 +10,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::jobs::bytes_of_parameters;
+use super::run_waits::OpenWait;
 use super::waiters::{Signal, Ticket};
 use super::{Api, ApiError, Caller, JobView, Resource, StreamPermits};
 use crate::admission::QuotaPermit;
@@ -30,6 +31,8 @@ pub(crate) struct Awaited {
     pub(crate) job: Option<JobId>,
     retries_followed: usize,
     is_reported: bool,
+    /// Set while a run waits for the job.
+    by_run: Option<OpenWait>,
 }
 
 impl Awaited {
@@ -51,7 +54,7 @@ impl Awaited {
     }
 
     fn new(text: String, job: JobId) -> Self {
-        Self { text, job: Some(job), retries_followed: 0, is_reported: false }
+        Self { text, job: Some(job), retries_followed: 0, is_reported: false, by_run: None }
     }
 }
 
@@ -268,8 +271,10 @@ impl WaitReader {
             api.waiters.register(id, ticket, self.signal.clone());
             job = api.replica.applied_job(id).await.map_err(ApiError::from_read_error)?;
             if job.as_ref().is_some_and(|job| !job.is_finished()) {
+                awaited.by_run = api.run_waits.open(&self.caller, id);
                 return Ok(None);
             }
+            awaited.by_run = None;
             api.waiters.unregister(id, ticket);
         }
         if let Some(job) = job.as_ref().filter(|_| self.follows_retries)

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use stint_core::{
     Bottleneck, ChildSubmission, ClaimScope, Command, Compaction, Epoch, Exemption, Exit,
     ExitCause, Finished, Job, JobId, JobResult, LeaseId, Level, Line, LineBatch, NewJob, NewLines,
-    OutputChunk, Parent, Progress, SATURATED_ACTIONS_MAX, Saturation, Status, Stream, Usage,
-    WorkerId, limits,
+    OutputChunk, Parent, Progress, RunWait, SATURATED_ACTIONS_MAX, Saturation, Status, Stream,
+    Usage, WorkerId, limits,
 };
 
 use super::Generator;
@@ -240,6 +240,16 @@ impl Generator<'_> {
                 ..NewJob::new(id, self.state().sequence(), earlier.spec.clone())
             }));
         }
+    }
+
+    /// Does what the gateway does when a run waits for jobs, with a view of the state that may be out of date.
+    pub(super) fn wait_for_jobs(&mut self) {
+        let Held { job, lease, .. } = self.some_run();
+        let (run, ids, state) = (Parent { job, lease }, self.some_jobs(3), self.state());
+        let wait = state.wait_to_report(run, ids.iter().copied().chain([job]), state.now(), false);
+        let wait = wait.filter(|_| !self.one_in(4)).unwrap_or(RunWait { run, awaited: ids });
+        self.propose(Command::ReportWaits(vec![wait]));
+        self.claim();
     }
 
     pub(super) fn report(&mut self) {

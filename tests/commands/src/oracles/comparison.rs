@@ -164,7 +164,9 @@ impl Comparison<'_> {
             }
         }
         let has_work = self.state.has_work_for(worker_id);
-        same("whether there is work", &has_work, &self.model.has_work_for(worker_id))?;
+        if !self.state.worker(worker_id).is_some_and(|worker| self.model.is_reserved(worker)) {
+            same("whether there is work", &has_work, &self.model.has_work_for(worker_id))?;
+        }
         let statuses = all.iter().fold(BTreeMap::new(), |mut statuses, job| {
             *statuses.entry(job.status).or_insert(0) += 1;
             statuses
@@ -199,7 +201,13 @@ fn same<T: PartialEq + std::fmt::Debug>(what: &str, got: &T, expected: &T) -> Re
 }
 
 pub(super) fn compare_outcomes(got: &Outcome, expected: &Outcome) -> Result<(), String> {
-    let got = with_modeled_errors(got.clone());
+    let (mut got, mut expected) = (with_modeled_errors(got.clone()), expected.clone());
+    // The model does not predict reservations, whose end also wakes the workers. `progress.rs` checks those.
+    let wakes = |outcome: &mut Outcome| {
+        outcome.events.extract_if(.., |it| *it == Event::LimitFreed).count()
+    };
+    let (got_wakes, expected_wakes) = (wakes(&mut got), wakes(&mut expected));
+    same("whether workers are woken", &(got_wakes > 0 || expected_wakes == 0), &true)?;
     same("the reply", &without_descriptions(got.reply.clone()), &expected.reply)?;
     for (got, expected) in got.events.iter().zip(&expected.events) {
         same("an event", got, expected)?;

@@ -76,7 +76,20 @@ pub(crate) struct Model {
     pub(crate) level: u32,
     /// The status transitions that were taken.
     pub(crate) rows: BTreeSet<(Status, Status)>,
+    pub(crate) observed: Observed,
     events: Vec<Event>,
+}
+
+/// The decisions of the state in the current entry that the model checks by rules, instead of predicting them.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Observed {
+    pub(crate) claimed: Vec<JobId>,
+    /// The capacity of each job after the entry.
+    pub(crate) needs: BTreeMap<JobId, CapacityMap>,
+    /// The reservations that the entry has ended or changed, if it has woken the workers for another claim.
+    pub(crate) ended: Vec<stint_core::Reservation>,
+    /// The reservations after the entry.
+    pub(crate) reservations: Vec<stint_core::Reservation>,
 }
 
 /// The tie-breaker within one time. `None` sorts before all jobs.
@@ -109,6 +122,7 @@ impl Model {
             Command::SubmitAll(_)
             | Command::Renew(_)
             | Command::NumberChildren { .. }
+            | Command::ReportWaits(_)
             | Command::Correct { .. }
             | Command::ForceCancel { .. }
             | Command::StartMaintenance(_)

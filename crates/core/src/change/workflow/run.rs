@@ -20,8 +20,13 @@ const CHECKS_PER_JOB: usize = 32;
 pub(crate) fn start_next(state: &mut State, events: &mut Events) -> bool {
     state.set_held_runs_aside();
     let next = state.meter.may_release().then(|| state.next_run_to_start()).flatten();
-    let Some(job) = next.and_then(|id| state.jobs.get(&id)) else { return false };
-    let (id, now) = (job.id, state.now);
+    next.is_some_and(|id| start(state, events, id))
+}
+
+/// Starts a queued run, or cancels it if it has expired. Returns whether it was live.
+pub(crate) fn start(state: &mut State, events: &mut Events, id: JobId) -> bool {
+    let Some(job) = state.jobs.get(&id) else { return false };
+    let now = state.now;
     state.meter.releases += job.workflow_run().map_or(0, |run| run.steps.len());
     state.meter.charge(1 + state.waiting_workflow_count() / CHECKS_PER_JOB, 0);
     if job.has_expired(now) {

@@ -9,6 +9,9 @@ impl Command {
         if let Self::Update { .. } = self {
             return Some(Feature::LastingWork);
         }
+        if let Self::ReportWaits(_) = self {
+            return Some(Feature::StoredWaits);
+        }
         self.has_value_rules().then_some(Feature::LargeValues)
     }
 

@@ -8,8 +8,9 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::{Order, QueuedJob, WaitingLine, WaitingLines};
-use crate::record::{Job, PerKey};
+use super::open::next_by;
+use super::{Order, QueuedJob, Ranking, SortBy, WaitingLine, WaitingLines};
+use crate::record::{Job, JobId, PerKey};
 use crate::state::Shape;
 
 /// A key hash from [`PerKey::number`] and a shape. With the shape, a job that fits no worker does not block
@@ -19,6 +20,7 @@ type Kind = (u64, Shape);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Keyed {
     pub(super) limit: PerKey,
+    ranking: Ranking,
     lanes: BTreeMap<Kind, Lane>,
     /// The running counts. A claim changes only these, so they are separate from the lanes, which exceed the
     /// CPU cache.
@@ -35,11 +37,15 @@ struct Lane {
 
 impl Keyed {
     /// Creates the state with these running jobs and no queued ones.
-    pub(super) fn new<'a>(limit: PerKey, running: impl Iterator<Item = &'a Job>) -> Self {
-        let mut keyed = Self { limit, lanes: BTreeMap::new(), running: BTreeMap::new() };
+    pub(super) fn new<'a>(
+        limit: PerKey,
+        ranking: Ranking,
+        running: impl Iterator<Item = &'a Job>,
+    ) -> Self {
+        let mut keyed = Self { limit, ranking, lanes: BTreeMap::new(), running: BTreeMap::new() };
         for job in running {
             let kind = keyed.kind_of(job);
-            keyed.lanes.entry(kind.clone()).or_default().admit(job.place());
+            keyed.lanes.entry(kind.clone()).or_default().admit(ranking.place(job));
             *keyed.running.entry(kind).or_default() += 1;
         }
         keyed
@@ -59,11 +65,18 @@ impl Keyed {
     pub(super) fn is_parked(&self, job: &Job) -> bool {
         self.lanes
             .get(&self.kind_of(job))
-            .is_some_and(|lane| lane.parked.contains_key(&job.place()))
+            .is_some_and(|lane| lane.parked.contains_key(&self.ranking.place(job)))
+    }
+
+    /// Returns the oldest job that is parked behind this one, if it is older.
+    pub(super) fn older_parked(&self, job: &Job) -> Option<JobId> {
+        let lane = self.lanes.get(&self.kind_of(job))?;
+        let (place, parked) = next_by(&lane.parked, SortBy::Age, None)?;
+        (SortBy::Age.key(place) < SortBy::Age.key(self.ranking.place(job))).then_some(parked.id)
     }
 
     pub(super) fn insert(&mut self, lines: &mut WaitingLines, job: &Job) {
-        let (kind, place) = (self.kind_of(job), job.place());
+        let (kind, place) = (self.kind_of(job), self.ranking.place(job));
         let queued = QueuedJob::of(job, kind.0);
         let line = lines.entry(kind.1.clone()).or_default();
         let of_key = self.lanes.entry(kind.clone()).or_default();
@@ -88,7 +101,7 @@ impl Keyed {
     /// Counts a running job that does not come from a subqueue.
     pub(super) fn add_run(&mut self, lines: &mut WaitingLines, job: &Job) {
         let kind = self.kind_of(job);
-        self.lanes.entry(kind.clone()).or_default().admit(job.place());
+        self.lanes.entry(kind.clone()).or_default().admit(self.ranking.place(job));
         *self.running.entry(kind.clone()).or_default() += 1;
         self.balance(lines, kind.0);
     }
@@ -107,7 +120,7 @@ impl Keyed {
 
     /// Removes a job that is neither running nor in a subqueue. Returns whether it was tracked.
     pub(super) fn remove(&mut self, lines: &mut WaitingLines, job: &Job) -> bool {
-        let (kind, place) = (self.kind_of(job), job.place());
+        let (kind, place) = (self.kind_of(job), self.ranking.place(job));
         let Some(lane) = self.lanes.get_mut(&kind) else { return false };
         if let Ok(at) = lane.admitted.binary_search(&place) {
             lane.admitted.remove(at);

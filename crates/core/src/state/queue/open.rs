@@ -4,8 +4,9 @@
 //! therefore also grouped by those, and a claim passes over a whole group in one step.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound::{Excluded, Unbounded};
 
-use super::Order;
+use super::order::{Order, SortBy, end_of_priority, with_age};
 use crate::record::{Job, JobId, Parameters, limits};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -77,23 +78,49 @@ impl OpenJobs {
         groups.filter_map(|group| Some((self.all.get(group.first()?)?.id, group.len())))
     }
 
-    /// Returns the jobs in claim order, without the groups whose jobs do not pass `fits`. If there are too many groups,
-    /// it returns all jobs.
-    pub(super) fn fitting(
-        &self,
-        fits: impl Fn(JobId) -> bool,
-    ) -> impl Iterator<Item = (Order, QueuedJob)> {
-        let mut rest = self.all.range(..);
-        std::iter::from_fn(move || {
-            let (mut place, mut job) = rest.next()?;
-            if self.by_names.len() <= limits::PARAMETER_GROUPS_MAX && !fits(job.id) {
-                let groups = self.by_names.values().flat_map(BTreeMap::values);
-                let heads = groups.filter_map(|group| group.range(place..).next());
-                let heads = heads.filter(|head| self.all.get(*head).is_some_and(|it| fits(it.id)));
-                rest = self.all.range(heads.min()?..);
-                (place, job) = rest.next()?;
-            }
-            Some((*place, *job))
-        })
+    /// Returns the first job in an order, or the one behind the position `after`.
+    pub(super) fn next(&self, by: SortBy, after: Option<Order>) -> Option<(Order, QueuedJob)> {
+        next_by(&self.all, by, after)
     }
+
+    /// Like [`Self::next`] by priority, without the groups whose jobs do not pass `fits`, unless there are too many groups.
+    pub(super) fn next_fitting(
+        &self,
+        after: Option<Order>,
+        fits: impl Fn(JobId) -> bool,
+    ) -> Option<(Order, QueuedJob)> {
+        let (place, job) = self.next(SortBy::Priority, after)?;
+        if self.by_names.len() > limits::PARAMETER_GROUPS_MAX || fits(job.id) {
+            return Some((place, job));
+        }
+        let heads = self
+            .by_names
+            .values()
+            .flat_map(BTreeMap::values)
+            .filter_map(|group| group.range(place..).next());
+        let heads = heads.filter_map(|head| Some((*head, *self.all.get(head)?)));
+        heads.filter(|(_, job)| fits(job.id)).min_by_key(|(place, _)| *place)
+    }
+}
+
+/// Implements [`OpenJobs::next`]. A search by age visits each priority once.
+pub(super) fn next_by(
+    all: &BTreeMap<Order, QueuedJob>,
+    by: SortBy,
+    after: Option<Order>,
+) -> Option<(Order, QueuedJob)> {
+    let behind = |after: Option<Order>| {
+        let next = all.range((after.map_or(Unbounded, Excluded), Unbounded)).next();
+        next.map(|(place, job)| (*place, *job))
+    };
+    if by == SortBy::Priority {
+        return behind(after);
+    }
+    let firsts = std::iter::successors(behind(None), |(it, _)| behind(Some(end_of_priority(*it))));
+    let next = firsts.filter_map(|first| match after {
+        None => Some(first),
+        Some(after) => behind(Some(with_age(first.0, by.key(after))))
+            .filter(|(place, _)| *place <= end_of_priority(first.0)),
+    });
+    next.min_by_key(|(place, _)| by.key(*place))
 }

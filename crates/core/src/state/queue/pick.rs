@@ -1,159 +1,83 @@
 //! Selects the jobs for a claim: the first in the queue that fit the worker and the cluster's limits.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use super::Ranking;
 use super::exempt::ExemptSlots;
-use super::reservation::Taken;
-use super::turns::Turns;
-use super::{QueuedJob, WaitingLine, WaitingLines};
+use super::heads::{Head, Heads};
+use super::order::SortBy;
+use super::reservation::makes_room;
+use super::reserving::Taken;
 use crate::record::{
-    ActionName, CapacityMap, ClaimScope, Exemption, JobId, SENDER_PREFIX, Worker, WorkerId, limits,
+    CapacityMap, ClaimScope, Exemption, Job, JobId, Reservation, Worker, WorkerId, limits,
 };
-use crate::state::limiters::Passed;
 use crate::state::run_slots::Selected;
 use crate::state::shares::ClaimShares;
 use crate::state::{Shape, State};
 
+/// The result of a search in the queue.
+#[derive(Debug, Default)]
+pub(crate) struct Picked {
+    pub(crate) jobs: Vec<JobId>,
+    /// Whether the search has stopped at a job that may reserve room, and goes on after `jobs` have started.
+    pub(crate) is_partial: bool,
+    /// The change to the reservation of that job. It is only decided if there are no `jobs`.
+    pub(crate) reservation: Option<Reservation>,
+}
+
+/// A search in progress.
+struct Search<'a> {
+    state: &'a State,
+    worker: &'a Worker,
+    by: SortBy,
+    may_reserve: bool,
+    heads: Heads<'a>,
+    taken: Taken,
+    shares: ClaimShares<'a>,
+    exempt: Option<ExemptSlots<'a>>,
+    /// The free slots of the keys of actions with several subqueues.
+    rooms: BTreeMap<(&'a str, u64), usize>,
+    skipped: usize,
+    unexempt: usize,
+    picked: Picked,
+}
+
 impl State {
     /// Selects the jobs for a claim. With a `max` of zero it selects only notifications, so that alerts still go out when
     /// all workers are busy.
-    pub(crate) fn pick(&self, worker: &Worker, scope: &ClaimScope) -> Vec<JobId> {
-        let (max, exempt) = match *scope {
-            ClaimScope::Any { max, .. } => (max, None),
-            ClaimScope::Exempt(Exemption { max, first_runs_max }) => {
-                (max, Some(ExemptSlots::new(self, worker, first_runs_max)))
-            }
-        };
-        let max = usize::try_from(max.min(limits::CLAIM_MAX)).unwrap_or(usize::MAX);
-        self.pick_with(worker, max, exempt).0
-    }
-
-    /// Returns the selected jobs, and those that have reserved capacity or limits.
-    pub(super) fn pick_with<'a>(
-        &'a self,
-        worker: &'a Worker,
-        max: usize,
-        exempt: Option<ExemptSlots<'a>>,
-    ) -> (Vec<JobId>, Vec<JobId>) {
-        if worker.draining.is_some() && !self.takes_workspace_steps(worker) {
-            return (Vec::new(), Vec::new());
-        }
-        // Consider only the declared actions that have queued jobs.
-        let queues =
-            worker.declared.iter().flat_map(|_| &self.queue.for_workers).map(ActionName::as_str);
-        let is_declared = |action: &&str| {
-            !worker.actions.contains_key(*action)
-                && self.declared_offer_by(worker, action).is_some()
-        };
-        if max == 0 {
-            let senders = queues.filter(|action| action.starts_with(SENDER_PREFIX));
-            return self.pick_of(senders.filter(is_declared), worker, limits::NOTIFIERS_MAX, None);
-        }
-        let own = worker.actions.keys().map(ActionName::as_str);
-        self.pick_of(own.chain(queues.filter(is_declared)), worker, max, exempt)
-    }
-
-    /// Selects up to `max` jobs of these actions, in claim order.
-    #[expect(
-        clippy::too_many_lines,
-        reason = "the subqueues' iterators have no type that a helper could name"
-    )]
-    fn pick_of<'a>(
-        &'a self,
-        actions: impl Iterator<Item = &'a str>,
+    pub(crate) fn pick(
+        &self,
         worker: &Worker,
-        max: usize,
-        mut exempt: Option<ExemptSlots<'a>>,
-    ) -> (Vec<JobId>, Vec<JobId>) {
-        let (capacity, unused) = (worker.capacity(), CapacityMap::default());
-        let mut taken = Taken {
-            capacity: worker.capacity_in_use.clone(),
-            passed: Passed::new(),
-            reservers: Vec::new(),
+        scope: &ClaimScope,
+        by: SortBy,
+        may_reserve: bool,
+    ) -> Picked {
+        if worker.draining.is_some() && !self.takes_workspace_steps(worker) {
+            return Picked::default();
+        }
+        let (max, exempt) = match *scope {
+            _ if scope.max() == 0 => (limits::NOTIFIERS_MAX, None),
+            ClaimScope::Any { .. } => (scope.max(), None),
+            ClaimScope::Exempt(Exemption { first_runs_max, .. }) => {
+                (scope.max(), Some(ExemptSlots::new(self, worker, first_runs_max)))
+            }
         };
-        let oversized = worker.saturated_at(self.now).map(|saturated| &saturated.report.oversized);
-        let lacks_labels = self.lacks_labels(worker);
-        let mut heads = Turns::new(self);
-        for action in actions.filter(|action| !self.is_paused_or_held(action)) {
-            let Some(lines) = self.queue.shapes.get(action) else { continue };
-            if !self.may_run(worker, action) || oversized.is_some_and(|all| all.contains(action)) {
-                continue;
-            }
-            // A single subqueue never holds more jobs of a key than it has free slots, so it needs no key
-            // check.
-            let keyed = self.queue.keyed.get(action).filter(|_| lines.len() > 1);
-            let limits = (action, self.limiters.of(action), keyed);
-            for (shape, line) in lines_for(lines, worker) {
-                let mut rest = line.open.fitting(move |id| !self.lacks_code(worker, action, id));
-                if capacity.fits(&unused, &shape.need)
-                    && self.holder_of_shape(action, shape.held_by).is_none()
-                    && !(lacks_labels && shape.selector().is_some())
-                    && let Some((order, job)) = rest.next()
-                {
-                    heads.insert(self, action, order, (job, shape, limits, rest));
-                }
-            }
-        }
-        let (mut picked, mut rooms) = (Vec::new(), BTreeMap::new());
-        let (is_outdated, mut skipped) = (self.is_outdated(worker), 0);
-        let mut shares = ClaimShares::default();
-        while picked.len() < max
-            && let Some((QueuedJob { id, key, .. }, shape, limits, mut rest)) = heads.pop()
-        {
-            let ((action, limiters, keyed), need) = (limits, &shape.need);
-            let selected = Selected { all: picked.len(), of_team: heads.taken(self, action) };
-            let runs = self.slots_used(worker) + picked.len();
-            let fits = capacity.fits(&taken.capacity, need)
-                && self.limiters.closed(limiters, &taken.passed, self.now).is_none();
-            // Drop the whole subqueue: usage only grows during a claim, so its other jobs cannot fit either.
-            if self.is_at_slot_share(worker, action, selected)
-                || shares.closed_limit(self, action, &taken.passed).is_some()
-                || shares
-                    .closed_capacity(
-                        self,
-                        worker,
-                        action,
-                        need,
-                        if fits { &taken.capacity } else { &unused },
-                    )
-                    .is_some()
-                || self.is_reserved_for_others(worker, runs, action, shape, id)
-            {
-                continue;
-            }
-            let is_unfit = shape.opens_workspace() && self.step_unfit_for(id, worker).is_some();
-            let is_too_new = is_outdated && self.is_too_new_for(id, worker);
-            let is_skipped = is_unfit || is_too_new || self.lacks_code(worker, action, id);
-            if !fits {
-                if !is_skipped {
-                    self.reserve(worker, id, &picked, &mut taken);
-                }
-                continue;
-            }
-            skipped +=
-                if is_unfit { limits::SKIPPED_WORKSPACE_WEIGHT } else { usize::from(is_skipped) };
-            if is_skipped && skipped > limits::SKIPPED_PER_CLAIM_MAX {
-                continue;
-            }
-            let has_room = !is_skipped
-                && keyed.is_none_or(|keyed| {
-                    let room = rooms.entry((action, key)).or_insert_with(|| keyed.free_slots(key));
-                    std::mem::replace(room, room.saturating_sub(1)) > 0
-                });
-            if has_room {
-                if exempt.as_mut().is_some_and(|slots| !slots.take(action)) {
-                    continue;
-                }
-                taken.take(need, limiters);
-                shares.take(self, action, need);
-                heads.take(self, action);
-                picked.push(id);
-            }
-            if let Some((order, job)) = rest.next() {
-                heads.insert(self, action, order, (job, shape, limits, rest));
-            }
-        }
-        (picked, taken.reservers)
+        let heads = Heads::new(self, worker, by, scope.max() == 0);
+        let search = Search {
+            state: self,
+            worker,
+            by,
+            may_reserve,
+            heads,
+            taken: Taken::on(Some(worker)),
+            shares: ClaimShares::default(),
+            exempt,
+            rooms: BTreeMap::new(),
+            skipped: 0,
+            unexempt: 0,
+            picked: Picked::default(),
+        };
+        search.run(max)
     }
 
     /// Checks whether a claim by this worker would get a job now. This is cheaper than a log entry.
@@ -161,30 +85,174 @@ impl State {
         !self.would_get(worker, 1).is_empty()
     }
 
-    /// Returns the jobs that a claim for `max` jobs would get now.
+    /// Returns the jobs that a claim for `max` jobs would get now, unless it makes a reservation.
     pub fn would_get(&self, worker: WorkerId, max: usize) -> Vec<JobId> {
-        let worker = self.workers.get(&worker).filter(|worker| worker.is_ready());
-        worker.map_or_default(|worker| self.pick_with(worker, max, None).0)
+        let scope = ClaimScope::up_to(u32::try_from(max).unwrap_or(u32::MAX));
+        self.would_get_in(worker, &scope)
     }
 
     /// Returns the jobs that a busy worker's claim would get now.
     pub fn would_get_exempt(&self, worker: WorkerId, exemption: Exemption) -> Vec<JobId> {
-        let worker = self.workers.get(&worker).filter(|worker| worker.is_ready());
-        worker.map_or_default(|worker| self.pick(worker, &ClaimScope::Exempt(exemption)))
+        self.would_get_in(worker, &ClaimScope::Exempt(exemption))
+    }
+
+    fn would_get_in(&self, worker: WorkerId, scope: &ClaimScope) -> Vec<JobId> {
+        let Some(worker) = self.workers.get(&worker).filter(|worker| worker.is_ready()) else {
+            return Vec::new();
+        };
+        let mut jobs = self.pick(worker, scope, SortBy::Priority, false).jobs;
+        let mut preferred = BTreeSet::from_iter(self.preferred_jobs());
+        preferred.retain(|id| {
+            !jobs.contains(id) && self.lenders_for(*id, Some((worker, scope))).is_some()
+        });
+        jobs.extend(preferred);
+        jobs
+    }
+
+    /// Checks whether a job is due, and neither paused nor held.
+    pub(super) fn is_ready_job(&self, job: &Job) -> bool {
+        job.is_claimable()
+            && self.queue.contains(job)
+            && !self.is_paused_or_held(&job.spec.action)
+            && self.maintenance_of_job(job).is_none()
+    }
+
+    /// Checks whether the worker could claim the job if nothing else ran.
+    pub(super) fn could_claim(&self, worker: &Worker, job: &Job) -> bool {
+        let (action, shape) = (&job.spec.action, Shape::of(job));
+        self.is_ready_job(job)
+            && worker.is_ready()
+            && self.takes_action(worker, action)
+            && self.takes_shape(worker, &shape)
+            && self.skip_weight(worker, action, &shape, job.id) == 0
+    }
+
+    pub(super) fn takes_action(&self, worker: &Worker, action: &str) -> bool {
+        let report = worker.saturated_at(self.now).map(|saturated| &saturated.report);
+        self.may_run(worker, action) && report.is_none_or(|it| !it.oversized.contains(action))
+    }
+
+    /// Checks the placement and the total capacity. A draining worker gets only the steps in its workspaces.
+    pub(super) fn takes_shape(&self, worker: &Worker, shape: &Shape) -> bool {
+        shape.worker.is_none_or(|id| id == worker.id)
+            && shape.selects(worker)
+            && (worker.draining.is_none() || shape.continues_workspace())
+            && self.takes_workspace_steps(worker)
+            && worker.capacity().fits(&CapacityMap::default(), &shape.need)
+            && !(self.lacks_labels(worker) && shape.selector().is_some())
+    }
+
+    /// Returns the cost of finding that the worker cannot run this job of a subqueue that it takes, or else zero.
+    fn skip_weight(&self, worker: &Worker, action: &str, shape: &Shape, id: JobId) -> usize {
+        if shape.opens_workspace() && self.step_unfit_for(id, worker).is_some() {
+            return limits::SKIPPED_WORKSPACE_WEIGHT;
+        }
+        let is_too_new = self.is_outdated(worker) && self.is_too_new_for(id, worker);
+        usize::from(is_too_new || self.lacks_code(worker, action, id))
     }
 }
 
-/// Returns the subqueues that match the worker's labels and are either unpinned or pinned to it. A draining worker
-/// gets only the steps in its workspaces.
-fn lines_for<'a>(
-    lines: &'a WaitingLines,
-    worker: &Worker,
-) -> impl Iterator<Item = (&'a Shape, &'a WaitingLine)> {
-    let pinned_to = |worker| {
-        let from = lines.range(Shape { worker, ..Shape::default() }..);
-        from.take_while(move |(shape, _)| shape.worker == worker)
-    };
-    pinned_to(None).chain(pinned_to(Some(worker.id))).filter(|(shape, _)| {
-        shape.selects(worker) && (worker.draining.is_none() || shape.continues_workspace())
-    })
+impl<'a> Search<'a> {
+    fn run(mut self, max: usize) -> Picked {
+        while self.picked.jobs.len() < max
+            && !self.picked.is_partial
+            && let Some(head) = self.heads.pop()
+        {
+            // Otherwise drop the whole subqueue: usage only grows during a claim, so its other jobs cannot fit either.
+            if self.consider(&head) {
+                self.heads.advance(head);
+            }
+        }
+        self.picked
+    }
+
+    /// Selects a job if it can start, and returns whether to go on in its subqueue.
+    fn consider(&mut self, head: &Head<'a>) -> bool {
+        let (state, worker) = (self.state, self.worker);
+        let (action, need, id) = (head.action, &head.shape.need, head.job.id);
+        let (limiters, all) = (state.limiters.of(action), self.picked.jobs.len());
+        let fits = worker.capacity().fits(&self.taken.capacity, need)
+            && state.limiters.closed(limiters, &self.taken.passed, state.now).is_none()
+            && state.reservation_against(id, Some(worker), &self.taken, self.by).is_none();
+        let unused = CapacityMap::default();
+        let in_use = if fits { &self.taken.capacity } else { &unused };
+        if state.is_at_slot_share(
+            worker,
+            action,
+            Selected { all, of_team: self.heads.taken(action) },
+        ) || self.shares.closed_limit(state, action, &self.taken.passed).is_some()
+            || self.shares.closed_capacity(state, worker, action, need, in_use).is_some()
+        {
+            self.close(head);
+            return false;
+        }
+        if state.is_reserved_for_others(
+            worker,
+            state.slots_used(worker) + all,
+            action,
+            head.shape,
+            id,
+        ) {
+            return false;
+        }
+        let weight = state.skip_weight(worker, action, head.shape, id);
+        if !fits {
+            if weight == 0 {
+                self.reserve(id);
+            }
+            self.close(head);
+            return false;
+        }
+        self.skipped += weight;
+        if weight > 0 {
+            return self.skipped <= limits::SKIPPED_PER_CLAIM_MAX;
+        }
+        if let Some(keyed) = head.keyed {
+            let key = head.job.key;
+            let room = self.rooms.entry((action, key)).or_insert_with(|| keyed.free_slots(key));
+            if std::mem::replace(room, room.saturating_sub(1)) == 0 {
+                return true;
+            }
+        }
+        if self.exempt.as_mut().is_some_and(|slots| !slots.take(action)) {
+            self.unexempt += 1;
+            if self.unexempt > limits::UNEXEMPT_PER_CLAIM_MAX {
+                self.close(head);
+            }
+            return false;
+        }
+        self.taken.take(need, limiters);
+        self.shares.take(state, action, need);
+        self.heads.take(action);
+        self.picked.jobs.push(id);
+        true
+    }
+
+    /// Passes over all subqueues that need the same as this one, unless its action's own limit is the obstacle.
+    fn close(&mut self, head: &Head<'a>) {
+        if self.state.queue.ranking == Ranking::Strict
+            && self.heads.has_more()
+            && !self.state.is_at_own_limit(head.action, Some(&self.taken.passed))
+        {
+            self.heads.close(head);
+        }
+    }
+
+    /// Lets a job that cannot start keep its room from later ones.
+    fn reserve(&mut self, id: JobId) {
+        let state = self.state;
+        let Some(job) = state.jobs.get(&id).filter(|job| state.may_reserve(job)) else { return };
+        let mut picked = self.picked.jobs.iter().filter_map(|id| state.jobs.get(id));
+        if picked.any(|it| makes_room(it, job)) {
+            return;
+        }
+        if state.queue.ranking == Ranking::HeadStart {
+            state.reserve_in_claim(self.worker, job, &mut self.taken);
+        } else if self.may_reserve && self.picked.jobs.is_empty() {
+            self.picked.reservation = state.next_reservation(self.worker, job, self.by);
+            self.picked.is_partial = self.picked.reservation.is_some();
+        } else {
+            self.picked.is_partial = self.may_reserve;
+        }
+    }
 }

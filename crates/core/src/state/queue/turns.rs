@@ -57,6 +57,10 @@ impl<'a, T> Turns<'a, T> {
         next.map(|(_, head)| head)
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.first.is_empty() && self.lanes.values().all(|lane| lane.heads.is_empty())
+    }
+
     /// Returns the number of jobs that were picked for the action's team.
     pub(super) fn taken(&self, state: &'a State, action: &str) -> u64 {
         let account = state.teams.account_for(action);

@@ -1,18 +1,11 @@
 //! The limits of priorities, unique keys, expiries and paused queues.
 
-use stint_core::{
-    Bulk, Command, Event, NewJob, Policy, Priority, Refusal, Reply, Status, Timestamp, limits,
-};
+use stint_core::{Bulk, Command, Event, NewJob, Policy, Refusal, Reply, Status, Timestamp, limits};
 
-use super::cluster::{Cluster, exit, job, needing, new_job, number, with_actions};
+use super::cluster::{Cluster, job, new_job, number, with_actions};
 
 fn with_policy(n: u64, policy: Policy) -> NewJob {
     NewJob { policy, ..new_job(n) }
-}
-
-fn at_level(n: u64, level: u64) -> NewJob {
-    let priority = Priority::new(level).expect("a level");
-    NewJob { policy: Policy { priority, ..Policy::default() }, ..needing(n, &[("cpu", 1)]) }
 }
 
 fn expiring(n: u64, at_ms: u64) -> NewJob {
@@ -88,42 +81,6 @@ fn expired_jobs_never_run_while_awaiting_cleanup() {
     assert!(cluster.claim(1).is_empty(), "a claim gets none of them");
     assert!(cluster.state.jobs().len() == 0 && cluster.state.next_deadline().is_none());
     cluster.check();
-}
-
-#[test]
-fn top_priority_only_overtakes_jobs_within_the_span() {
-    for (head_start_ms, first) in
-        [(limits::PRIORITY_SPAN.as_ms() - 1, 2), (limits::PRIORITY_SPAN.as_ms(), 1)]
-    {
-        let mut cluster = Cluster::with_worker(&[("cpu", 1)]);
-        cluster.submit(at_level(1, 0));
-        cluster.now_ms += head_start_ms;
-        cluster.submit(at_level(2, 100));
-        assert_eq!(cluster.claim(9).remove(0).id, job(first), "after {head_start_ms} ms");
-        cluster.check();
-    }
-}
-
-#[test]
-fn urgent_jobs_cannot_starve_other_jobs() {
-    let mut cluster = Cluster::with_worker(&[("cpu", 1)]);
-    cluster.submit(at_level(0, 0));
-    let step_ms = 60_000;
-    let in_span = 2 * limits::PRIORITY_SPAN.as_ms() / step_ms;
-    for n in 1..=2 * in_span {
-        // Submit two for each one that runs, so an urgent job is always waiting.
-        for urgent in [2 * n, 2 * n + 1] {
-            cluster.submit(at_level(urgent, 100));
-        }
-        let run = cluster.claim(1).remove(0);
-        if run.id == job(0) {
-            assert_eq!(n, in_span + 1, "only jobs within the span overtake it");
-            return cluster.check();
-        }
-        cluster.now_ms += step_ms;
-        cluster.finish(&run, exit(0));
-    }
-    panic!("it was never claimed");
 }
 
 #[test]

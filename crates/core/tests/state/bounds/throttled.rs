@@ -132,8 +132,7 @@ impl Play {
             let has = play.cluster.state.worker(worker).expect("it is registered");
             let may = play.waiting().filter(|job| has.fits(&job.need()));
             let may = may.filter(|job| play.limits.exceeded_limit(job).is_none());
-            let behind_ms = |job: &Job| u64::from(100 - job.policy.priority.level()) * 36_000;
-            let place = |job: &&Arc<Job>| (job.created_at.as_ms() + behind_ms(job), job.sequence);
+            let place = |job: &&Arc<Job>| (100 - job.policy.priority.level(), job.sequence);
             let first = may.min_by_key(place);
             let mut ahead =
                 play.waiting().filter(|job| Some(place(job)) < first.as_ref().map(place));
@@ -144,9 +143,14 @@ impl Play {
             )
         };
         let (epoch, expected, may_be_held) = first(self);
+        let is_mixed = self.waiting().any(|job| job.policy.priority != Priority::default());
+        let overtakes = self.cluster.state.parts().overtakes;
         let events = self.apply(Command::claim(worker, epoch, max));
         let claimed: Vec<_> = events.iter().filter_map(Event::job).map(|job| job.id).collect();
-        assert!(may_be_held || claimed.first().copied() == expected, "seed {}", self.seed);
+        // The oldest jobs get a share of the starts that priority decides.
+        let is_shared = is_mixed && self.cluster.state.parts().overtakes != overtakes;
+        let is_first = claimed.first().copied() == expected || is_shared;
+        assert!(may_be_held || is_first, "seed {}", self.seed);
         let has_enough = number(claimed.len()) == u64::from(max);
         let (_, left, may_be_held) = first(self);
         assert!(has_enough || left.is_none() || may_be_held, "seed {}: more could run", self.seed);

@@ -3,13 +3,13 @@
 use std::num::NonZeroU32;
 
 use stint_core::{
-    ActionLimits, Command, DeclaredChange, JobId, JobSpec, Level, Limit, NewJob, Rule, WaitReason,
-    Waits,
+    ActionLimits, ActionOffer, Command, DeclaredChange, Epoch, Event, Incarnation, JobId, JobSpec,
+    Level, Limit, NewJob, Previous, Registration, Rule, Span, WaitReason, WorkerId,
 };
 
 use super::cluster::{Cluster, put_script, worker};
 
-fn with_four_cores(level: Level) -> Cluster {
+pub(super) fn with_four_cores(level: Level) -> Cluster {
     let mut cluster = Cluster::at_level(level);
     cluster.declare(["small", "large", "other"].map(|name| put_script(name, name)).into());
     let capacity = [("cores".to_owned(), 4), ("scan".to_owned(), 1)].into_iter().collect();
@@ -18,13 +18,13 @@ fn with_four_cores(level: Level) -> Cluster {
 }
 
 impl Cluster {
-    fn needing(&mut self, action: &str, name: &str, amount: u64) -> JobId {
+    pub(super) fn needing(&mut self, action: &str, name: &str, amount: u64) -> JobId {
         let capacity_map = Some([(name.to_owned(), amount)].into_iter().collect());
         let new = self.new_job(action);
         self.submit(NewJob { spec: JobSpec { capacity_map, ..JobSpec::of(action) }, ..new })
     }
 
-    fn claimed_ids(&mut self) -> Vec<JobId> {
+    pub(super) fn claimed_ids(&mut self) -> Vec<JobId> {
         self.claim().iter().map(|job| job.id).collect()
     }
 
@@ -67,43 +67,91 @@ fn a_lasting_job_ends_a_reservation() {
 }
 
 #[test]
-fn the_next_lapse_is_the_moment_at_which_a_reservation_ends() {
+fn a_timer_ends_a_reservation() {
     let mut cluster = with_four_cores(Level::NEWEST);
     let [_, _, later] = cluster.small_large_small();
+    let lapse = cluster.state.now().plus(Span::from_ms(3_600_000));
     cluster.wait(1_234);
-    let lapse = cluster.state.next_lapse();
+    assert_eq!(cluster.claimed_ids(), []);
+    assert_eq!(cluster.state.next_deadline(), Some(lapse));
     cluster.wait(lapse.since(cluster.state.now()).as_ms() - 1);
     assert_eq!(cluster.state.would_get(worker(), 1), []);
+    cluster.events.clear();
     cluster.wait(1);
-    assert_eq!(cluster.state.would_get(worker(), 1), [later]);
-    assert!(cluster.state.next_lapse() > lapse);
+    assert_eq!(cluster.events, [Event::LimitFreed]);
+    assert_eq!(cluster.claimed_ids(), [later]);
 }
 
 #[test]
-fn explaining_all_queues_costs_the_same_for_each() {
-    let bytes_per_queue = |count: u64| {
-        let mut cluster = with_four_cores(Level::NEWEST);
-        cluster.is_checked = false;
-        let [_, large, _] = cluster.small_large_small();
-        let actions: Vec<_> = (0..count).map(|n| format!("small-{n}")).collect();
-        cluster.declare(actions.iter().map(|name| put_script(name, name)).collect());
-        for action in &actions {
-            cluster.needing(action, "cores", 1);
-        }
-        cluster.wait(1);
-        let mut waits = Waits::new(&cluster.state);
-        let explain = || {
-            for action in &actions {
-                assert_eq!(waits.of_queue(action), Some(WaitReason::Reserved { by: vec![large] }));
-            }
-        };
-        allocation_counter::measure(explain).bytes_total / count
+fn a_job_reserves_only_the_worker_with_the_most_room() {
+    let mut cluster = with_four_cores(Level::NEWEST);
+    let (other, epoch) = (WorkerId::new(2).expect("a small number"), Epoch(1));
+    cluster.ok(Command::Register(Registration {
+        worker: other,
+        incarnation: Incarnation(1),
+        capacity: [("cores".to_owned(), 4)].into_iter().collect(),
+        actions: ["small", "large"].map(|name| (name.into(), ActionOffer::default())).into(),
+        ttl: Span::from_ms(10_000),
+        previous: Previous::default(),
+        profile: None,
+    }));
+    cluster.ok(Command::Confirm { worker: other, epoch });
+    cluster.needing("small", "cores", 1);
+    cluster.ok(Command::claim(other, epoch, 1));
+    cluster.needing("small", "cores", 2);
+    cluster.claim();
+    cluster.needing("large", "cores", 4);
+    let [first, second, _] = [(); 3].map(|()| cluster.needing("small", "cores", 1));
+    assert_eq!(cluster.claimed_ids(), []);
+    cluster.ok(Command::claim(other, epoch, 9));
+    assert_eq!(cluster.claimed_ids(), [first, second]);
+    let idle = |it: &stint_core::Reservation| {
+        (
+            it.worker,
+            it.idle_capacity(cluster.state.worker(it.worker).expect("a worker")).amount("cores"),
+        )
     };
-    let (few, many) = (bytes_per_queue(30), bytes_per_queue(300));
-    assert!(
-        many <= 2 * few,
-        "{few} bytes for each of a few queues, {many} among ten times as many"
-    );
+    assert_eq!(cluster.state.reservations().map(idle).collect::<Vec<_>>(), [(other, 3)]);
+}
+
+#[test]
+fn a_job_reserves_only_what_it_has_lacked() {
+    let mut cluster = with_four_cores(Level::NEWEST);
+    let scan = cluster.needing("other", "scan", 1);
+    cluster.claim();
+    let capacity_map =
+        Some([("cores".to_owned(), 4), ("scan".to_owned(), 1)].into_iter().collect());
+    let new = cluster.new_job("large");
+    let large =
+        cluster.submit(NewJob { spec: JobSpec { capacity_map, ..JobSpec::of("large") }, ..new });
+    let small = cluster.needing("small", "cores", 1);
+    assert_eq!(cluster.claimed_ids(), [small]);
+    cluster.needing("small", "cores", 1);
+    cluster.exit(scan, 0, "");
+    cluster.needing("other", "scan", 1);
+    assert_eq!(cluster.claimed_ids(), []);
+    cluster.exit(small, 0, "");
+    assert_eq!(cluster.claimed_ids(), [large]);
+}
+
+#[test]
+fn a_higher_priority_passes_a_reservation_for_ten_minutes() {
+    let mut cluster = with_four_cores(Level::NEWEST);
+    let [first, large, _] = cluster.small_large_small();
+    let urgent = |cluster: &mut Cluster| {
+        let capacity_map = Some([("cores".to_owned(), 1)].into_iter().collect());
+        let mut new = cluster.new_job("other");
+        (new.spec.capacity_map, new.policy.priority) = (capacity_map, stint_core::Priority::MAX);
+        cluster.submit(new)
+    };
+    let early = urgent(&mut cluster);
+    assert_eq!(cluster.claimed_ids(), [early]);
+    cluster.exit(early, 0, "");
+    cluster.wait(600_000);
+    urgent(&mut cluster);
+    assert_eq!(cluster.claimed_ids(), []);
+    cluster.exit(first, 0, "");
+    assert_eq!(cluster.claimed_ids(), [large]);
 }
 
 #[test]
@@ -131,8 +179,11 @@ fn a_job_with_two_limits_gets_both() {
     );
     let first = cluster.start("small");
     cluster.claim();
-    let [both, _] = ["large", "other"].map(|action| cluster.start(action));
-    assert_eq!(cluster.claimed_ids(), []);
+    let [both, other, ..] =
+        ["large", "other", "other", "small"].map(|action| cluster.start(action));
+    assert_eq!(cluster.claimed_ids(), [other], "it could not use the free slot yet");
     cluster.exit(first, 0, "");
+    assert_eq!(cluster.claimed_ids(), []);
+    cluster.exit(other, 0, "");
     assert_eq!(cluster.claimed_ids(), [both]);
 }

@@ -1,7 +1,8 @@
 //! The table of all kinds of problems.
 
 use super::{
-    Problem, Search, actions, blocking, cluster, overdue, replicas, runs, schedules, workers,
+    Problem, Search, actions, blocking, cluster, overdue, replicas, runs, schedules, waiting,
+    workers,
 };
 use crate::limits::ATTENTION_PER_KIND_MAX;
 
@@ -10,7 +11,7 @@ use crate::limits::ATTENTION_PER_KIND_MAX;
 pub(in crate::api) const KINDS: &[Kind] = {
     use Section::{
         Approval, Critical, Dead, Draining, Failed, Failing, Forecast, Hole, Late, Maintenance, Missing, Omitted, Paused,
-        Saturated, Slow, Stuck, Warning,
+        Saturated, Slow, Stuck, Waiting, Warning,
     };
     &[
         // Nothing can be committed, so the server's `outage.rs` sends this alert.
@@ -44,11 +45,14 @@ pub(in crate::api) const KINDS: &[Kind] = {
         kind(runs::deadlocks, Stuck).for_teams(),
         kind(schedules::holes, Hole).for_teams(),
         kind(overdue::late, Late).for_teams().gauge(Gauge::BySubject("stint_jobs_late")),
+        kind(waiting::late_runs, Late).for_teams(),
         kind(runs::slow_checks, Slow).for_teams().gauge(SLOW),
         kind(overdue::slow, Slow).for_teams().gauge(SLOW),
         kind(blocking::lingering, Slow).for_teams(),
         kind(blocking::hung, Slow).for_teams().alert(Alert::Running("blocks its schedule")),
         kind(runs::approvals, Approval).for_teams(),
+        kind(waiting::reservations, Waiting).for_teams(),
+        kind(waiting::runs, Waiting).for_teams(),
         kind(cluster::declarations, Warning).numerous().warn(Warn::Cluster),
         kind(schedules::ending_calendars, Warning).for_teams().numerous().warn(Warn::Cluster).alert(Alert::Early),
         kind(cluster::secrets, Forecast).warn(Warn::Cluster),
@@ -95,6 +99,7 @@ pub(in crate::api) enum Section {
     Saturated,
     Warning,
     Approval,
+    Waiting,
     Paused,
     Maintenance,
     Draining,

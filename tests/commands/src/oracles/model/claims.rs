@@ -17,7 +17,20 @@ impl Model {
             return Err(Refusal::NotConfirmed(id));
         }
         let max = usize::try_from(max.min(limits::CLAIM_MAX)).expect("a small number");
-        let chosen = self.choose(&self.workers[w], max);
+        // A job that the state has selected with an outdated capacity takes a slot of the claim, but does not start.
+        let is_outdated = |i: &usize| {
+            let job = &self.jobs[*i].job;
+            self.observed.needs.get(&job.id).is_some_and(|need| *need != job.need())
+        };
+        let outdated: Vec<_> =
+            self.candidates(&self.workers[w]).into_iter().filter(is_outdated).collect();
+        outdated.iter().for_each(|i| assert!(self.refresh(*i), "the capacity is not its action's"));
+        let worker = &self.workers[w];
+        let chosen = if self.level >= 10 {
+            self.follow(worker, max, outdated.is_empty())
+        } else {
+            self.choose(worker, max)
+        };
         let mut count = 0;
         for i in &chosen {
             if self.refresh(*i) {
@@ -53,8 +66,50 @@ impl Model {
         Ok(Reply::Claimed { count })
     }
 
-    /// Returns the indexes of the jobs that the worker would claim.
-    pub(super) fn choose(&self, worker: &Worker, max: usize) -> Vec<usize> {
+    /// Returns the jobs that the state has chosen. It may depart from the plain order only for an older job or for a
+    /// reservation, and must leave no room idle that no reservation explains.
+    fn follow(&self, worker: &Worker, max: usize, is_whole: bool) -> Vec<usize> {
+        let (candidates, plain) = (self.candidates(worker), self.choose(worker, max));
+        let index = |id| candidates.iter().copied().find(|i| self.jobs[*i].job.id == id);
+        let chosen =
+            self.observed.claimed.iter().map(|id| index(*id).expect("the job cannot be claimed"));
+        let (chosen, mut used) = (chosen.collect::<Vec<_>>(), self.used_by(worker.id));
+        for i in &chosen {
+            assert!(Self::fits(worker, &used, &self.jobs[*i].job), "the job does not fit");
+            add(&mut used, &self.jobs[*i].job);
+        }
+        if !is_whole {
+            return chosen;
+        }
+        let age =
+            |i: &usize| (super::due_at(&self.jobs[*i].job).max(self.jobs[*i].job.created_at), *i);
+        let departure = chosen.iter().zip(&plain).position(|(got, expected)| got != expected);
+        let is_older = |at: usize| plain[at..].iter().any(|i| age(&chosen[at]) < age(i));
+        assert!(chosen.len() <= max, "the claim has too many jobs");
+        assert!(departure.is_none_or(is_older) || self.is_reserved(worker), "the order is wrong");
+        for job in candidates.iter().filter(|i| !chosen.contains(i)).map(|i| &self.jobs[*i].job) {
+            let mut with_reserved = used.clone();
+            let reserved = self.reservations_of(worker).filter(|it| it.job != job.id);
+            for (name, amount) in reserved.flat_map(|it| it.capacity.iter()) {
+                *with_reserved.entry(name.to_owned()).or_default() += amount;
+            }
+            let has_room = chosen.len() < max && Self::fits(worker, &with_reserved, job);
+            assert!(!has_room, "job {} fits, and no reservation explains its wait", job.id);
+        }
+        chosen
+    }
+
+    pub(crate) fn is_reserved(&self, worker: &Worker) -> bool {
+        self.reservations_of(worker).next().is_some()
+    }
+
+    fn reservations_of(&self, worker: &Worker) -> impl Iterator<Item = &stint_core::Reservation> {
+        let all = self.observed.reservations.iter().chain(&self.observed.ended);
+        all.filter(|it| it.worker == worker.id)
+    }
+
+    /// Returns the indexes of the due jobs that the worker can run, in order.
+    fn candidates(&self, worker: &Worker) -> Vec<usize> {
         if worker.draining.is_some() {
             return Vec::new();
         }
@@ -68,11 +123,17 @@ impl Model {
             .filter(|i| !self.is_too_new(&self.jobs[*i].job, worker))
             .collect();
         // The sort is stable, so ties stay in order of creation.
-        candidates.sort_by_key(|i| Self::place(&self.jobs[*i].job));
+        let rank = |job: &Job| if self.level >= 10 { 100 - job.policy.priority.level() } else { 0 };
+        candidates.sort_by_key(|i| (rank(&self.jobs[*i].job), Self::place(&self.jobs[*i].job)));
+        candidates
+    }
+
+    /// Returns the indexes of the jobs that the worker would claim. From level 10 on, it ignores reservations.
+    pub(super) fn choose(&self, worker: &Worker, max: usize) -> Vec<usize> {
         let mut used = self.used_by(worker.id);
         let mut chosen: Vec<usize> = Vec::new();
         let mut blocked = Vec::new();
-        for i in candidates {
+        for i in self.candidates(worker) {
             let job = &self.jobs[i].job;
             let line = (&job.spec.action, job.need());
             if chosen.len() >= max || blocked.contains(&line) {
@@ -111,7 +172,7 @@ impl Model {
                 return false;
             }
         }
-        self.level >= 9
+        self.level == 9
             && need_of(job).values().sum::<u64>() > 1
             && Self::fits(worker, &lasting, job)
     }

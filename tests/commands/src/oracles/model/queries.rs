@@ -63,7 +63,8 @@ impl Model {
             self.live_jobs().filter(|job| Self::is_claimable_status(job) && !self.is_due(job));
         let due = waiting.map(due_at);
         let free = self.live_jobs().filter(|job| Self::is_claimable_status(job));
-        due.chain(free.filter_map(|job| job.policy.expires_at)).min()
+        let lapses = self.observed.reservations.iter().map(|it| it.until);
+        due.chain(free.filter_map(|job| job.policy.expires_at)).chain(lapses).min()
     }
 
     pub(crate) fn has_work_for(&self, id: WorkerId) -> bool {

@@ -1237,7 +1237,7 @@ export type SubmitJobRequest = Message<"stint.v0.SubmitJobRequest"> & {
   idempotencyKey: string;
 
   /**
-   * From 0 to 100, 50 by default. A job with a higher priority is queued as if it had been due earlier.
+   * From 0 to 100, 50 by default. Higher ones start first, but the oldest jobs get one start in ten.
    *
    * @generated from field: optional uint32 priority = 40;
    */

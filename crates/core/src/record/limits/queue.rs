@@ -1,0 +1,36 @@
+//! The limits of loans, reservations and the order of the queue.
+
+use crate::record::Span;
+
+/// How long a wait counts after its last report. It outlasts a client's move to another replica.
+pub const LOAN_TIME: Span = Span::from_ms(3_000);
+
+/// The most queued jobs in the report of one wait. Later reports name the next ones.
+pub const LOAN_AWAITED_MAX: usize = 16;
+
+/// The most jobs that run on one loan at once.
+pub const LOAN_BORROWERS_MAX: usize = 64;
+
+/// The most waits in one entry.
+pub const LOANS_PER_ENTRY_MAX: usize = 256;
+
+/// The loans that a claim examines, latest report first. Reports are repeated, so each loan gets its turn.
+pub const LOANS_PER_CLAIM_MAX: usize = 32;
+
+/// The most leases up to which a full worker takes awaited jobs. Its queue of updates has room for them.
+pub const LOAN_LEASES_MAX: usize = 20_000;
+
+/// The most reservations, all of which each entry reviews.
+pub const RESERVATIONS_MAX: usize = 64;
+
+/// The most times that one claim changes a reservation, or starts jobs before it decides on one.
+pub const RESERVING_ROUNDS_MAX: usize = 8;
+
+/// A job that has run for this long may be a service, so no reservation waits for its end.
+pub const LASTING_AFTER: Span = Span::from_ms(3_600_000);
+
+/// The age from which a reservation also holds against jobs of a higher priority.
+pub const RESERVATION_FIRM_AFTER: Span = Span::from_ms(600_000);
+
+/// The jobs that are not exempt after which the claim of a busy worker stops searching among jobs like them.
+pub const UNEXEMPT_PER_CLAIM_MAX: usize = 64;
