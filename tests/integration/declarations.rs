@@ -193,7 +193,7 @@ fn calendar_days_skip_ticks_with_a_reason() {
     assert!(changed.out.starts_with("~ calendar closed\n"), "{changed:?}");
     wait("open", &|cron| cron["fired"].as_u64() >= Some(1));
     let closed = wait("closed", &|cron| cron["skipped"]["calendar"].as_u64() >= Some(1));
-    assert_eq!(closed["nextRun"], Value::Null, "the calendar has no future day");
+    assert_eq!(closed["nextRun"], "9999-01-01T00:00:00Z", "the calendar has no future day");
 
     let rejected = cluster
         .try_apply(

@@ -96,7 +96,7 @@ pub use command::{Bulk, Command, Exit, ExitCause, Finished, NewJob, Offer, Regis
 pub use compaction::{COMPACTION_ACTION, Compaction, Retention};
 pub use consequence::{Budget, Consequence, ConsequenceKind};
 pub use cron::{
-    Cron, CronKey, CronKind, CronPolicy, Firing, Holes, Missed, NewCron, Overlap, Passed, Pause,
+    Cron, CronKey, CronKind, CronPolicy, Firing, Missed, NewCron, Overlap, Passed, Pause,
     PeriodOutcome, Periods, Shift, Skip, SkipReason, TickCounts, TickHistory, TickOutcome,
     TickPeriod, TickRecord, Ticked, TimeRange,
 };
@@ -147,6 +147,7 @@ pub use remote::{
     RemoteIdentity, RemoteWorkerRefusal, RemoteWorkersChange, RemovedWorker, WorkerInvitation,
 };
 pub use replay::OldRule;
+pub use replay::holes::Holes;
 pub use result::JobResult;
 pub use revision::{LastRevision, NewRevision, Revision, RevisionNote};
 pub(crate) use rewind::Rewind;

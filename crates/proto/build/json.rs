@@ -31,9 +31,9 @@ pub(super) fn derive_serialize(
         let resolved = pool.get_message_by_name(&path).expect("the pool has the same files");
         for field in &message.field {
             let rule = resolved.get_field_by_name(field.name()).map(|field| schema::rule(&field));
-            let omit_empty = rule.is_some_and(|rule| rule.has_field_by_name("omit_empty"));
-            let attribute =
-                format!("#[serde({})]", attributes(message, field, omit_empty).join(", "));
+            let has = |name| rule.as_ref().is_some_and(|rule| rule.has_field_by_name(name));
+            let all = attributes(message, field, has("omit_empty"), has("required"));
+            let attribute = format!("#[serde({})]", all.join(", "));
             builder = builder.field_attribute(format!("{path}.{}", field.name()), attribute);
         }
     }
@@ -44,10 +44,15 @@ fn attributes(
     message: &DescriptorProto,
     field: &FieldDescriptorProto,
     omit_empty: bool,
+    is_required: bool,
 ) -> Vec<String> {
     let mut all = vec![format!("rename = \"{}\"", field.json_name())];
     let type_name = type_of(field);
     let is_list = field.label() == Label::Repeated;
+    if type_name == "Timestamp" && is_required {
+        all.push("serialize_with = \"crate::json::time_or_never\"".to_owned());
+        return all;
+    }
     if type_name == "Timestamp" {
         let times = if is_list { "times" } else { "time" };
         all.push(format!("serialize_with = \"crate::json::{times}\""));

@@ -32,6 +32,15 @@ pub(crate) fn time<S: Serializer>(
     at.as_ref().map(Rfc3339).serialize(serializer)
 }
 
+/// Serializes a timestamp that v0 requires. An absent one is the start of the year 9999, which no check finds overdue.
+pub(crate) fn time_or_never<S: Serializer>(
+    at: &Option<Timestamp>,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
+    const NEVER: Timestamp = Timestamp { seconds: 253_370_764_800, nanos: 0 };
+    Rfc3339(at.as_ref().unwrap_or(&NEVER)).serialize(serializer)
+}
+
 pub(crate) fn times<S: Serializer>(all: &[Timestamp], serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_seq(all.iter().map(Rfc3339))
 }

@@ -70,7 +70,7 @@ impl DateRange {
 }
 
 impl Every {
-    fn parse(text: &str) -> Result<Self, ScheduleError> {
+    pub(crate) fn parse(text: &str) -> Result<Self, ScheduleError> {
         let unit = text.trim_start_matches(|c: char| c.is_ascii_digit());
         match (text.strip_suffix(unit).and_then(|count| count.parse().ok()), unit) {
             (Some(cycle @ 1..=COUNT_MAX), "d") => Ok(Self::Days { length: 1, cycle }),

@@ -13,6 +13,7 @@ mod dates;
 mod day;
 mod error;
 mod field;
+mod firing;
 #[cfg(test)]
 mod fuzz;
 mod rules;
@@ -25,7 +26,8 @@ mod zone;
 pub use day::{date_of, day_of};
 pub use error::{FieldProblem, ScheduleError};
 pub use field::Field;
+pub use firing::{add_times, plan_firing, plan_kind, plan_shift};
 pub use rules::version as time_zone_rules;
-pub use schedule::{Schedule, Timeline, in_words};
+pub use schedule::{Hole, PastRange, Replaced, Schedule, Timeline, in_words};
 pub use undecided::undecided;
 pub use zone::Zone;

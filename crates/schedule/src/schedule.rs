@@ -65,10 +65,14 @@ use crate::zone::Zone;
 
 mod count;
 mod days;
+mod past;
+mod start;
 mod stored;
 mod timeline;
 mod words;
 
+pub use past::{Hole, PastRange};
+pub use start::Replaced;
 pub use timeline::Timeline;
 pub use words::in_words;
 
@@ -193,27 +197,6 @@ impl Schedule {
         first.ok_or_else(|| ScheduleError::Ended(truncated(self.text.trim())))
     }
 
-    /// Returns the anchor for a cron that gets this schedule at `now`. It is earlier if moving a daily tick to an hour that
-    /// has passed would lose that date.
-    pub fn anchor_after(&self, previous: Option<&stint_core::Cron>, now: Timestamp) -> Timestamp {
-        let owed = previous.and_then(|cron| self.owed_tick(cron, now));
-        owed.map_or(now, |tick| Timestamp::from_ms(tick.as_ms().saturating_sub(1)))
-    }
-
-    /// Returns the tick that this schedule has had by `now` on the date of the next tick of `previous`.
-    fn owed_tick(&self, previous: &stint_core::Cron, now: Timestamp) -> Option<Timestamp> {
-        let is_due = previous.history.periods.kind == Some(stint_core::CronKind::Dates)
-            && !previous.is_paused();
-        let next = previous.next_run.filter(|next| is_due && *next > now)?;
-        let day =
-            Self::parse_stored(&previous.schedule, previous.time_zone.as_deref()).ok()?.day(next);
-        let start = self.before(day).filter(|_| !matches!(self.ticks, Ticks::Every(_)))?;
-        let tick = self.next_after(start, start)?;
-        let is_owed = tick <= now && Some(tick) > previous.last_tick && self.day(tick) == day;
-        (is_owed && Timeline::new(self.clone(), start, None).is_alone_on_its_date(tick))
-            .then_some(tick)
-    }
-
     /// Returns the source text, without any time zone prefix.
     pub fn text(&self) -> &str {
         &self.text
@@ -227,8 +210,8 @@ impl Schedule {
     /// Returns the first tick strictly after `after`, or `None` after [`SCHEDULE_END`]. The earliest tick is
     /// at the start of 1970 in local time.
     ///
-    /// The ticks of `@every` are `anchor` plus positive multiples of the interval, where `anchor` is the time
-    /// at which the cron got this schedule. The ticks of a cron expression are whole seconds and ignore
+    /// The ticks of `@every` are `anchor` plus positive multiples of the interval, where `anchor` is from
+    /// [`Self::anchor_after`]. The ticks of a cron expression are whole seconds and ignore
     /// `anchor`.
     ///
     /// The result uses the time zone rules from when the schedule was parsed.
@@ -241,6 +224,11 @@ impl Schedule {
         self.stand_ins.iter().map(|it| it.stored).filter(|at| *at > after).chain(next).min()
     }
 
+    /// Returns the last millisecond before the date in `starts`.
+    fn start(&self) -> Option<Timestamp> {
+        self.before(day_of(self.range.starts?))
+    }
+
     /// Returns the last millisecond of the date in `ends`.
     fn end(&self) -> Option<Timestamp> {
         self.before(day_of(self.range.ends?.tomorrow().ok()?))
@@ -250,8 +238,7 @@ impl Schedule {
     fn next_by_rules(&self, after: Timestamp, anchor: Timestamp) -> Option<Timestamp> {
         match &self.ticks {
             Ticks::Every(every) => {
-                let start = self.range.starts.and_then(|date| self.before(day_of(date)));
-                next_every(*every, after.max(start.unwrap_or(after)), anchor)
+                next_every(*every, after.max(self.start().unwrap_or(after)), anchor)
                     .filter(|tick| self.end().is_none_or(|end| *tick <= end))
             }
             Ticks::Calendar(calendar) => {

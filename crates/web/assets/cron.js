@@ -36,10 +36,13 @@ export function outcome(cron) {
   return [run ? lastRun(run) : lastJob(cron), trouble(cron.health), run && isUnderWay && h("span.why", "now ", lastJob(cron))];
 }
 
+// The API states the year 9999 for a schedule without a next run.
+export const hasNextRun = (cron) => cron.nextRun < "9999";
+
 // When it comes next, by its own clock.
 export function nextRun(cron) {
   if (cron.isPaused || cron.maintenance) return [cron.isPaused && [h("span.pill.warn", "paused"), " "], held(cron.maintenance)];
-  if (!cron.nextRun) return h("span.faint", "no more runs");
+  if (!hasNextRun(cron)) return h("span.faint", "no more runs");
   return [ago(cron.nextRun, { before: "in " }), h("span.why", zoned(cron.nextRun, cron.timeZone))];
 }
 

@@ -4,7 +4,7 @@ import { act, confirm, fill, h, header, keyed, region, s, toast, visible } from 
 import { get, may, post, remove } from "./api.js";
 import { backfillButton, drawBackfill } from "./backfill.js";
 import { segments } from "./chart.js";
-import { called, declaredBy, edit, inWords, lastJob, nextRun, outcome, place, ticksOf } from "./cron.js";
+import { called, declaredBy, edit, hasNextRun, inWords, lastJob, nextRun, outcome, place, ticksOf } from "./cron.js";
 import { SKIP_REASONS, amounts, clock, counted, number, parameters, pill, short, span, time } from "./format.js";
 import { gridView } from "./grid.js";
 import { historyView } from "./history.js";
@@ -190,7 +190,7 @@ function one() {
     if (state === drawn) return;
     drawn = state;
     drawBackfill(backfill, cron, refresh);
-    fill(title, h("h1", called(cron)), cron.isPaused || cron.maintenance ? nextRun(cron) : cron.nextRun ? h("span", "next ", ago(cron.nextRun, { before: "in " })) : h("span.faint", "no more runs"),
+    fill(title, h("h1", called(cron)), cron.isPaused || cron.maintenance ? nextRun(cron) : hasNextRun(cron) ? h("span", "next ", ago(cron.nextRun, { before: "in " })) : h("span.faint", "no more runs"),
       cron.lastJobID && h("span", "last ", lastJob(cron)),
       h("div.buttons", actions(cron, refresh), backfillButton(cron, refresh), may("DeleteCron", cron) && act("Delete", { kind: "danger.small" }, async () => {
         if (!await confirm(`Delete the schedule of ${called(cron)}?`, "The jobs it created are kept.", "Delete")) return;

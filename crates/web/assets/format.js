@@ -152,7 +152,7 @@ export const selector = (where) => where && h("a", { href: `/workers?where=${enc
 /** @type {Record<string, string>} */
 export const SKIP_REASONS = {
   missed: "missed", paused: "the schedule was paused", too_many: "too many were missed at once", overlap: "the previous job was unfinished",
-  maintenance: "held for maintenance", expired: "it did not start in time", merged: "a waiting job stands for it", covered: "its date already had a job",
+  maintenance: "held for maintenance", expired: "it did not start in time", merged: "a waiting job stands for it", covered: "its date or period already had a job",
   queue_full: "the queue was full", no_such_action: "no worker offers the action", too_many_shapes: "too many kinds of jobs were waiting", too_many_parameters: "too many parameters",
   bad_parameters: "invalid parameters", calendar: "excluded by a calendar", replaced: "the schedule was replaced", deleted: "the schedule was deleted",
   worker_gone: "the worker was dead or stopped", worker_draining: "the worker was draining", no_worker: "no worker had the action and matching labels",

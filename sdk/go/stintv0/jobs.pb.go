@@ -3540,7 +3540,7 @@ type FieldRule struct {
 
 	// A JSON response omits the field if it is empty.
 	OmitEmpty bool `protobuf:"varint,1,opt,name=omit_empty,json=omitEmpty,proto3" json:"omit_empty,omitempty"`
-	// A request must have the field.
+	// A request must have the field. A JSON response always has it.
 	Required bool `protobuf:"varint,2,opt,name=required,proto3" json:"required,omitempty"`
 	// The field, as `Message.field`, whose `pattern`, `values` and `max_length` also apply to this one.
 	SameAs string `protobuf:"bytes,3,opt,name=same_as,json=sameAs,proto3" json:"same_as,omitempty"`

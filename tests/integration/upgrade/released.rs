@@ -168,6 +168,10 @@ pub(super) fn assert_superset(old: &Value, new: &Value, json_path: &str) {
         {
             assert_eq!(Some(old.as_str()), new.split('~').next(), "{json_path}");
         }
+        // The words for a schedule end with its dates.
+        (Value::String(old), Value::String(new)) if json_path.ends_with("inWords") => {
+            assert_eq!(Some(old.as_str()), new.split(", from 20").next(), "{json_path}");
+        }
         // An export states what the stored actions do where today's default differs. It marks the manual
         // schedules, and has them last.
         (Value::String(old), Value::String(new)) if old != new => {

@@ -108,7 +108,8 @@ async fn delete_cron(trace: &Trace, hosts: &[String], action: &str) -> bool {
             request_with_retry(host, Method::POST, &format!("{path}/resume")).await;
             continue;
         }
-        let next = cron.get("nextRun").and_then(Value::as_str).and_then(parse_time);
+        let next = cron.get("nextRun").and_then(Value::as_str);
+        let next = next.filter(|at| !at.starts_with("9999")).and_then(parse_time);
         let time = trace.observations().entries.last_key_value().map(|(_, entry)| entry.time);
         let is_backfilling = cron.pointer("/backfill/status").is_some_and(|it| it == "running");
         if !is_backfilling && next.zip(time).is_some_and(|(next, time)| next > time) {

@@ -33,7 +33,7 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
         Command::Delete(one) => cron_of(caller, one).delete().await?,
         Command::Pause(one) => show(&cron_of(caller, one).pause().await?)?,
         Command::Resume(one) => show(&cron_of(caller, one).resume().await?)?,
-        Command::Run(RunCron { one, follow, params, at, trial }) => {
+        Command::Run(RunCron { one, follow, params, at, trial, idempotency_key }) => {
             let parameters = Some(v0::StringMap { entries: parameters(params)? })
                 .filter(|map| !map.entries.is_empty());
             let may_be_test = parameters.is_some() && at.is_some() && !trial;
@@ -41,6 +41,7 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
                 parameters,
                 at: at.unwrap_or_default(),
                 trial,
+                idempotency_key: idempotency_key.unwrap_or_default(),
                 ..Default::default()
             };
             let job = cron_of(caller, one).run_with(request).await?;

@@ -46,7 +46,7 @@ oneof! {
         Extend(ticks) => Extend,
         Cancel(cron) => Cancel,
         Forget(periods) => Forget(ForgetPeriods),
-        Dismiss { cron: (action, name), range as TimeRange { after: after_ms, until: until_ms } } => Dismiss(DismissHoles),
+        Dismiss { cron: (action, name), range as TimeRange { after: after_ms, until: until_ms }, from: from_day, to: to_day } => Dismiss(DismissHoles),
     }
 }
 

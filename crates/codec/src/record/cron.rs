@@ -44,7 +44,7 @@ record! {
             counts as TickCounts { fired, skipped },
             fired_early,
             held,
-            periods as Periods { all: periods, end: periods_end_ms, holes, kind },
+            periods as Periods { all: periods, is_by_date, end: periods_end_ms, holes, kind },
         },
     }
     Firing => Firing {
@@ -61,14 +61,14 @@ record! {
     }
     CronPolicy => CronPolicy { missed, window, overlap, jitter, except, only, shift, expires, everywhere, starts, ends, every }
     TickRecord => TickRecord { first: first_ms, last: last_ms, count, at: at_ms, fate: (reason, job), worker }
-    TickPeriod => TickPeriod { after: after_ms, until: until_ms, day, outcome, has_failed, repeats_success }
+    TickPeriod => TickPeriod { after: after_ms, until: until_ms, day, days, outcome, is_hole, has_failed, repeats_success }
     TimeRange => TimeRange { after: after_ms, until: until_ms }
     Pause => Pause { from: from_ms, until: until_ms, is_declared }
     Passed => Passed { last: last_ms, count }
 }
 
 numbered! {
-    PeriodOutcome, "period outcome" { Succeeded = 0, Failed = 1, Canceled = 2, Unfinished = 3 }
+    PeriodOutcome, "period outcome" { Succeeded = 0, Failed = 1, Canceled = 2, Unfinished = 3, Skipped = 4 }
     Missed, "missed tick policy" { Auto = 0, Skip = 1, All = 2, One = 3 }
     CronKind, "kind of schedule" { Latest = 0, Periods = 1, Dates = 2 }
     Shift, "shift" { Next = 0, Previous = 1 }

@@ -15,7 +15,7 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
     let time = ScheduledTime { is_trial: true, ..ScheduledTime::EXAMPLE };
     let options =
         Some(Box::new(RunOptions { time, parameters: Parameters::new(), submitter: None }));
-    let dismiss = BackfillChange::Dismiss { cron: "a".into(), range: RANGE };
+    let dismiss = BackfillChange::Dismiss { cron: "a".into(), range: RANGE, from: None, to: None };
     vec![
         ("trial", Command::RunCron { cron: "a".into(), job: JOB, id_sequence: 3, options }),
         ("dismiss", Command::Backfill(Box::new(dismiss))),

@@ -92,7 +92,9 @@ pub(crate) fn parts() -> Parts {
         after: at(ms),
         until: at(ms + 1),
         day: Day(-1),
+        days: 0,
         outcome,
+        is_hole: false,
         has_failed: outcome == PeriodOutcome::Failed,
         repeats_success: false,
     });

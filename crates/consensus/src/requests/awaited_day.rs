@@ -176,7 +176,7 @@ impl DayCheck {
         DayTicks { cron, timeline, after, until }: &DayTicks,
         done: &BTreeSet<Timestamp>,
     ) -> Result<bool, Error> {
-        let start = cron.history.periods.all.first().map(|first| first.after);
+        let start = cron.history.periods.with_jobs().next().map(|first| first.after);
         let precedes_first_run = |at| self.awaited.is_own && start.is_none_or(|start| at <= start);
         let mut ticks =
             timeline.times(*after, *until).filter(|it| !done.contains(&it.at)).peekable();

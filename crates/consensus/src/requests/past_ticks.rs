@@ -1,6 +1,7 @@
 //! Finds out which past ticks of a cron already have a job.
 //!
-//! The cron's periods answer that for the time that they cover. The other ticks are looked up in history.
+//! The cron's periods answer that. A tick for which they have no job is also looked up in history, because the job may be
+//! older than the record.
 //!
 //! History has no index by tick. It has one by action and `scheduled_at`, and the first job of a tick is scheduled
 //! at the tick, with or without jitter. The cost depends on the number of ticks and not on the size of history.
@@ -9,7 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stint_core::{
-    ActionId, ActionName, Cron, Job, JobId, PeriodOutcome, Rerun, ScheduledTime, Status, Timestamp,
+    ActionId, ActionName, Cron, Day, Job, JobId, PeriodOutcome, Rerun, ScheduledTime, Status,
+    Timestamp,
 };
 use stint_storage::{Error as StorageError, Filter, Key, StateStore};
 
@@ -22,7 +24,7 @@ use crate::requests::read::decoded;
 pub(super) struct CronJobs {
     cron: Arc<Cron>,
     /// The sequence number and outcome of each tick's latest job. An unfinished job counts as the latest.
-    by_tick: BTreeMap<Timestamp, (u64, PeriodOutcome)>,
+    by_tick: BTreeMap<(Timestamp, Option<Day>), (u64, PeriodOutcome)>,
 }
 
 impl Requests {
@@ -98,7 +100,7 @@ impl CronJobs {
         let periods = &cron.history.periods;
         let outcome = |tick: &ScheduledTime| {
             if !is_recorded(cron, *tick) {
-                return jobs.by_tick.get(&tick.at).map(|(_, outcome)| *outcome);
+                return jobs.by_tick.get(&key_of(cron, *tick)).map(|(_, outcome)| *outcome);
             }
             let other = periods
                 .within(*tick)
@@ -116,7 +118,8 @@ impl CronJobs {
         if is_own && job.status != Status::Deleted {
             let own =
                 (if job.is_finished() { job.sequence } else { u64::MAX }, PeriodOutcome::of(job));
-            let latest = self.by_tick.entry(job.scheduled_time().at).or_insert(own);
+            let latest =
+                self.by_tick.entry(key_of(&self.cron, job.scheduled_time())).or_insert(own);
             *latest = own.max(*latest);
         }
         is_own
@@ -124,7 +127,7 @@ impl CronJobs {
 
     fn needs_job(&self, tick: ScheduledTime, rerun: Rerun) -> bool {
         let periods = &self.cron.history.periods;
-        match self.by_tick.get(&tick.at) {
+        match self.by_tick.get(&key_of(&self.cron, tick)) {
             Some((_, outcome)) if !is_recorded(&self.cron, tick) => rerun.repeats(*outcome),
             Some(_) | None => periods.next_to_run(tick, rerun).is_some(),
         }
@@ -158,6 +161,11 @@ impl CronJobs {
         }
         Ok(Ok(()))
     }
+}
+
+/// Identifies a tick. After a change of time zone, the same time can belong to another date.
+fn key_of(cron: &Cron, tick: ScheduledTime) -> (Timestamp, Option<Day>) {
+    (tick.at, cron.history.periods.is_by_date.then_some(tick.day))
 }
 
 fn is_recorded(cron: &Cron, tick: ScheduledTime) -> bool {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use stint_core::limits::BACKFILL_TICKS_PER_ENTRY_MAX;
 use stint_core::{Backfill, BackfillChange, BackfillTicks, Command};
-use stint_schedule::Timeline;
+use stint_schedule::{PastRange, Timeline};
 
 use crate::blocking::blocking;
 use crate::error::Error;
@@ -60,9 +60,14 @@ async fn extend(requests: &Requests, backfill: &Backfill) -> Result<(), Error> {
         (Arc::clone(cron), view.state.allowed_days(&cron.policy))
     };
     let timeline = Timeline::of(&cron, days).map_err(Error::failed)?;
-    let end = request.until;
-    let list =
-        move || timeline.times(after, end).take(BACKFILL_TICKS_PER_ENTRY_MAX).collect::<Vec<_>>();
+    let (own, end) = (Arc::clone(&cron), request.until);
+    let range = PastRange { from: request.from, to: request.to, after, until: end };
+    let list = move || -> Vec<_> {
+        timeline
+            .past_ticks(&own.history.periods, range)
+            .take(BACKFILL_TICKS_PER_ENTRY_MAX)
+            .collect()
+    };
     let all = blocking(list).await.map_err(|_| Error::ShuttingDown)?;
     let count = all.len();
     let until =

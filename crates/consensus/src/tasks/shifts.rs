@@ -1,19 +1,22 @@
-//! Keeps the next tick of each cron with `shift` in line with its calendars.
+//! Keeps the next tick of each cron with `shift` in line with its calendars, and the record of each cron in line with its
+//! kind.
 //!
-//! The ticker corrects a tick that is due, but that would be too late for one that moves to an earlier day.
+//! The ticker does both for a tick that is due. That would be too late for a tick that moves to an earlier day, and for a
+//! backfill before the next tick.
 
 use std::sync::Arc;
 
 use stint_core::limits::FIRINGS_PER_ENTRY_MAX;
-use stint_core::{Command, Cron, Firing, Timestamp};
-use stint_schedule::Schedule;
+use stint_core::{Command, Cron, CronKinds, Feature};
+use stint_schedule::{plan_kind, plan_shift};
 
 use crate::blocking::blocking;
 use crate::error::Error;
 use crate::limits::WAIT_CHECK_PAUSE;
 use crate::requests::handle::Requests;
 
-/// Runs until shutdown. It checks after each change of declarations, and when the date changes, as by a reset of log time.
+/// Runs until shutdown. It checks after each change of declarations or of the feature level, and when
+/// the date changes, as by a reset of log time.
 pub(crate) async fn run(requests: Arc<Requests>) {
     let mut role = requests.node.role.subscribe();
     let mut progress = requests.node.applied.progress();
@@ -23,13 +26,13 @@ pub(crate) async fn run(requests: Arc<Requests>) {
         progress.borrow_and_update();
         let current = {
             let view = requests.node.applied.read();
-            Some((view.state.revision(), view.state.now().day()))
+            Some((view.state.revision(), view.state.now().day(), view.state.level()))
         };
         if is_leader && checked != current {
             match move_ticks(&requests).await {
                 Ok(()) => checked = current,
                 Err(error) => {
-                    tracing::warn!(%error, "cannot move the next ticks of shifted schedules");
+                    tracing::warn!(%error, "cannot update the next ticks or the kinds of schedules");
                 }
             }
         }
@@ -45,41 +48,30 @@ pub(crate) async fn run(requests: Arc<Requests>) {
 
 async fn move_ticks(requests: &Requests) -> Result<(), Error> {
     let crons: Vec<_> = {
-        let view = requests.node.applied.read();
-        let shifted = view.state.crons().filter(|cron| cron.policy.shift.is_some());
-        shifted.map(|cron| (Arc::clone(cron), view.state.allowed_days(&cron.policy))).collect()
+        let state = &requests.node.applied.read().state;
+        let kinds = state.level().supports(Feature::PeriodOutcomes).then(|| CronKinds::new(state));
+        let to_check = |cron: &Arc<Cron>| {
+            let kind = kinds.as_ref().and_then(|kinds| kinds.to_check(cron));
+            (kind.is_some() || cron.policy.shift.is_some())
+                .then(|| (Arc::clone(cron), state.allowed_days(&cron.policy), kind))
+        };
+        state.crons().filter_map(to_check).collect()
     };
     if crons.is_empty() {
         return Ok(());
     }
     let plan = move || -> Vec<_> {
-        crons
-            .iter()
-            .filter_map(|(cron, days)| {
-                move_to(cron, Schedule::of_cron(cron, days.as_ref()).ok()?.1)
-            })
-            .collect()
+        let firings = crons.iter().flat_map(|(cron, days, kind)| {
+            [
+                kind.and_then(|kind| plan_kind(cron, days.as_ref(), kind)),
+                plan_shift(cron, days.as_ref()),
+            ]
+        });
+        firings.flatten().collect()
     };
-    let moves = blocking(plan).await.map_err(|_| Error::ShuttingDown)?;
-    for some in moves.chunks(FIRINGS_PER_ENTRY_MAX) {
+    let firings = blocking(plan).await.map_err(|_| Error::ShuttingDown)?;
+    for some in firings.chunks(FIRINGS_PER_ENTRY_MAX) {
         requests.propose(Command::Fire(some.to_vec()), None).await?.map_err(Error::failed)?;
     }
     Ok(())
-}
-
-/// Returns the firing that gives a cron this next tick, unless it has that already.
-pub(super) fn move_to(cron: &Cron, next_run: Option<Timestamp>) -> Option<Firing> {
-    let cursor = cron.next_run.filter(|stored| Some(*stored) != next_run)?;
-    Some(Firing {
-        kind: None,
-        cron: cron.key(),
-        generation: cron.generation,
-        cursor,
-        passed: None,
-        ticks: Vec::new(),
-        has_more: false,
-        next_run,
-        day: None,
-        times: Vec::new(),
-    })
 }

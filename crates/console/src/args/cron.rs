@@ -1,6 +1,6 @@
 //! Arguments of `stint cron`.
 
-use clap::builder::{StringValueParser, TypedValueParser};
+use clap::builder::{NonEmptyStringValueParser, StringValueParser, TypedValueParser};
 use clap::{Args, Subcommand};
 
 use super::job_options::JobFlags;
@@ -111,6 +111,9 @@ pub struct RunCron {
     /// Only try the job out. It does not count as the job of its tick, or for alarms and statistics.
     #[arg(long)]
     pub trial: bool,
+    /// Make the command safe to repeat: the same key returns the same job.
+    #[arg(long, value_name = "KEY", value_parser = NonEmptyStringValueParser::new())]
+    pub idempotency_key: Option<String>,
 }
 
 /// `stint cron backfill`.

@@ -10,8 +10,9 @@ use crate::change::{cancel, new_job, submit};
 use crate::record::bounds::at_most;
 use crate::record::{
     Answer, Backfill, BackfillChange, BackfillCounts, BackfillStatus, BackfillTicks, Cron, CronKey,
-    CronLink, CronPeriod, Event, Events, JobId, NewBackfill, NewJob, OldRule, Origin, Policy,
-    Priority, Quota, Refusal, Reply, ScheduledTime, SkipReason, TimeRange, limits,
+    CronLink, CronPeriod, Day, Event, Events, Feature, JobId, NewBackfill, NewJob, OldRule, Origin,
+    PeriodOutcome, Policy, Priority, Quota, Refusal, Reply, ScheduledTime, SkipReason, Span, Start,
+    TickPeriod, TimeRange, limits,
 };
 use crate::state::State;
 
@@ -21,9 +22,20 @@ pub(crate) fn apply(state: &mut State, events: &mut Events, change: BackfillChan
         BackfillChange::Extend(ticks) => extend(state, ticks)?,
         BackfillChange::Cancel(cron) => cancel(state, events, &cron),
         BackfillChange::Forget(all) => forget(state, all)?,
-        BackfillChange::Dismiss { cron, range } => {
-            let changed =
-                state.crons.change(&cron, |cron| cron.history.periods.holes.remove(range));
+        BackfillChange::Dismiss { cron, range, from, to } => {
+            let days = [
+                from.unwrap_or(Day::utc(range.after.plus(Span::from_ms(1)))),
+                to.unwrap_or(Day::utc(range.until)),
+            ];
+            let has_outcomes = state.level.supports(Feature::PeriodOutcomes);
+            let changed = state.crons.change(&cron, |cron| {
+                let periods = &mut cron.history.periods;
+                if has_outcomes {
+                    periods.remove(range, days, |it| it.is_hole);
+                } else {
+                    periods.holes.remove(range);
+                }
+            });
             changed.ok_or_else(|| Refusal::NoSuchCron(cron.truncated()))?;
         }
     }
@@ -32,8 +44,17 @@ pub(crate) fn apply(state: &mut State, events: &mut Events, change: BackfillChan
 
 fn forget(state: &mut State, all: Vec<CronPeriod>) -> Result<(), Refusal> {
     at_most("periods per log entry", all.len(), limits::BULK_MAX)?;
+    let has_outcomes = state.level.supports(Feature::PeriodOutcomes);
     for CronPeriod { cron, period } in all {
-        state.crons.change(&cron, |cron| cron.history.periods.forget(period));
+        state.crons.change(&cron, |cron| {
+            let periods = &mut cron.history.periods;
+            if has_outcomes {
+                let is_own = |it: &TickPeriod| it.outcome == period.outcome && !it.is_hole;
+                periods.remove(period.range(), [period.day; 2], is_own);
+            } else {
+                periods.forget(period);
+            }
+        });
     }
     Ok(())
 }
@@ -77,8 +98,10 @@ fn is_unchanged(cron: &Cron, request: &NewBackfill) -> bool {
 fn extend(state: &mut State, new: BackfillTicks) -> Result<(), Refusal> {
     let limit = limits::BACKFILL_TICKS_PER_ENTRY_MAX;
     at_most("ticks of a backfill per log entry", new.ticks.len(), limit)?;
+    // After a change of time zone, two dates can have the same time.
+    let is_by_date = state.crons.get(&new.cron).is_some_and(|it| it.history.periods.is_by_date);
     let is_in_order = new.after < new.until
-        && new.ticks.is_sorted_by(|earlier, later| earlier.at < later.at)
+        && new.ticks.is_sorted_by(|one, next| one.at < next.at || is_by_date && one.at == next.at)
         && new.ticks.iter().all(|tick| new.after < tick.at && tick.at <= new.until);
     let is_next = state.backfill(&new.cron).is_some_and(|backfill| {
         backfill.needs_ticks()
@@ -150,8 +173,7 @@ fn step(state: &mut State, events: &mut Events, key: &CronKey) -> bool {
         BackfillStatus::Stopped(SkipReason::Replaced)
     } else if backfill.is_complete() {
         if backfill.counts.canceled == 0 {
-            let range = TimeRange { after: backfill.request.after, until: backfill.request.until };
-            state.crons.change(key, |cron| cron.history.periods.close_holes(range));
+            close_holes(state, &backfill.request);
         }
         BackfillStatus::Done
     } else if let Some(tick) = backfill.startable() {
@@ -162,11 +184,11 @@ fn step(state: &mut State, events: &mut Events, key: &CronKey) -> bool {
         } else {
             periods.next_to_run(tick, rerun)
         };
-        let is_admitted = |time: &ScheduledTime| {
-            let time = ScheduledTime { is_backfill: true, ..*time };
-            period::admit(state, events, cron, Way::Backfill(rerun), time, None).is_ok()
+        let admit = |time: ScheduledTime| {
+            let own = ScheduledTime { is_backfill: true, ..time };
+            Some((time, period::admit(state, events, cron, Way::Backfill(rerun), own, None).ok()?))
         };
-        let Some(time) = time.filter(is_admitted) else {
+        let Some((time, after)) = time.and_then(admit) else {
             state.backfills.change(key, |backfill| {
                 backfill.pending.remove(0);
                 backfill.counts.skipped = backfill.counts.skipped.saturating_add(1);
@@ -174,8 +196,10 @@ fn step(state: &mut State, events: &mut Events, key: &CronKey) -> bool {
             return true;
         };
         let rest = ScheduledTime { previous: Some(time.at), ..tick };
-        let has_rest = time.at < tick.at && periods.next_to_run(rest, rerun).is_some();
-        let new = job_for_tick(state, cron, backfill, time);
+        let has_rest =
+            !periods.is_by_date && time.at < tick.at && periods.next_to_run(rest, rerun).is_some();
+        let start = after.map(|after| Box::new(Start::After(after)));
+        let new = NewJob { start, ..job_for_tick(state, cron, backfill, time) };
         let id = new.id;
         let Err(refusal) = submit::admit(state, events, new) else {
             state.backfills.change(key, |backfill| {
@@ -191,6 +215,23 @@ fn step(state: &mut State, events: &mut Events, key: &CronKey) -> bool {
     };
     end(state, key, status);
     false
+}
+
+/// Removes the holes in which a complete backfill has found nothing more to run, because history has their jobs.
+fn close_holes(state: &mut State, request: &NewBackfill) {
+    let range = TimeRange { after: request.after, until: request.until };
+    let has_outcomes = state.level.supports(Feature::PeriodOutcomes);
+    state.crons.change(&request.cron, |cron| {
+        let periods = &mut cron.history.periods;
+        if has_outcomes {
+            let is_checked = |it: &TickPeriod| {
+                it.outcome == PeriodOutcome::Skipped && (it.days == 0 || it.until <= range.until)
+            };
+            periods.remove(range, [request.from, request.to], is_checked);
+        } else {
+            periods.close_holes(range);
+        }
+    });
 }
 
 /// Builds the job for a tick. Its `scheduled_at` is the tick, by which a later backfill finds it in history.

@@ -7,7 +7,7 @@ use crate::change::offer::{self, action_is_open};
 use crate::record::bounds::{at_most, completed_within_limits, run_within_limits, truncated};
 use crate::record::{
     Answer, Cron, CronKey, CronPolicy, Event, Events, Feature, Firing, JobSpec, NewCron, OldRule,
-    Refusal, Reply, ScheduledTime, SkipReason, Span, TimeRange, Timeout, limits,
+    Refusal, Reply, ScheduledTime, SkipReason, Span, TickRecord, TimeRange, Timeout, limits,
 };
 use crate::state::State;
 
@@ -66,22 +66,12 @@ pub(crate) fn put(state: &mut State, events: &mut Events, mut new: NewCron) -> A
         Some(previous) => {
             let named = new.undecided.as_ref();
             let lost = undecided::lost(&previous, named, state.now, SkipReason::Replaced)?;
+            let times = new.undecided.take().filter(|it| it.kind.is_some()).map(|it| it.times);
             let mut cron = Cron::new(new, generation);
             if keeps {
                 cron.take_over(&previous, lost)?;
             }
-            let periods = &mut cron.history.periods;
-            if let Some((record, last)) = lost.zip(periods.all.last())
-                && !state.level.replays(OldRule::NoHoles)
-            {
-                let after = periods.end.unwrap_or_else(|| last.until.max(previous.anchor));
-                periods.skip(TimeRange { after, until: record.last });
-            }
-            if !state.level.replays(OldRule::NoPeriods)
-                && (lost.is_some() || cron.history.periods.end.is_none())
-            {
-                cron.history.periods.end = cron.last_tick;
-            }
+            pass_lost_ticks(state, &previous, &mut cron, lost, times);
             events.extend(lost.map(|record| previous.ticked(record)));
             cron
         }
@@ -104,6 +94,45 @@ fn record_encodings(state: &State, spec: &mut JobSpec, previous: Option<&Cron>) 
     repeated.retain(|name, value| all.get(name) == Some(value) && all.encoding(name).is_none());
     all.record_version(state.value_rules(&spec.action).version);
     all.overlay(&repeated);
+}
+
+/// Records holes for the ticks that a change of schedule loses. `times` has those of them that the calendars allow, and the
+/// dates that both schedules would leave out, unless the proposer could not evaluate the old schedule.
+fn pass_lost_ticks(
+    state: &State,
+    previous: &Cron,
+    cron: &mut Cron,
+    lost: Option<TickRecord>,
+    times: Option<Vec<ScheduledTime>>,
+) {
+    let (periods, last_tick) = (&mut cron.history.periods, cron.last_tick);
+    let is_listed = state.level.supports(Feature::PeriodOutcomes) && times.is_some();
+    if is_listed {
+        for time in times.into_iter().flatten().filter(|time| Some(time.at) <= last_tick) {
+            let is_lost = lost.is_some_and(|lost| lost.first <= time.at);
+            if (is_lost || periods.is_by_date) && previous.has_periods(previous.is_paused()) {
+                periods.pass(time, periods.end);
+            }
+            periods.end = periods.end.max(is_lost.then_some(time.at));
+        }
+    } else if let Some((record, last)) = lost.zip(periods.all.last())
+        && !state.level.replays(OldRule::NoHoles)
+    {
+        let after = periods.end.unwrap_or_else(|| last.until.max(previous.anchor));
+        if state.level.supports(Feature::PeriodOutcomes) {
+            periods.pass(
+                ScheduledTime { previous: Some(after), ..ScheduledTime::utc(record.last) },
+                None,
+            );
+        } else {
+            periods.skip(TimeRange { after, until: record.last });
+        }
+    }
+    if !state.level.replays(OldRule::NoPeriods)
+        && (lost.is_some() && !is_listed || periods.end.is_none())
+    {
+        periods.end = last_tick;
+    }
 }
 
 /// Removes a cron. The jobs that it created remain.

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use crate::change::health;
 use crate::record::{
     AttemptEnd, CauseId, CronKind, EndKind, Event, Events, Exit, FailedJob, FailureGroup,
-    FailureKey, Feature, Job, JobId, JobResult, LastError, NewJob, OldRule, Refusal, Span, Status,
+    FailureKey, Feature, Job, JobId, JobResult, LastError, NewJob, OldRule, Refusal, Status,
     Subject, Timestamp, limits,
 };
 use crate::state::State;
@@ -156,8 +156,7 @@ fn settle_schedule(state: &mut State, job: &Job) {
         return;
     }
     let time = job.scheduled_time();
-    let previous = job.period().and_then(|period| period.previous);
-    let start = previous.map_or(time.at, |previous| previous.plus(Span::from_ms(1)));
+    let start = state.settles_from(job);
     let is_exact =
         key.is_backfill || job.status != Status::Done || leaves_earlier_periods(state, job, start);
     for is_backfill in [false, true] {

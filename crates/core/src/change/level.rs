@@ -14,6 +14,9 @@ pub(crate) fn raise(state: &mut State, events: &mut Events, to: Level) -> Answer
         }
         let from = std::mem::replace(&mut state.level, to);
         state.update_ranking();
+        if !from.supports(Feature::PeriodOutcomes) && to.supports(Feature::PeriodOutcomes) {
+            state.adopt_holes();
+        }
         if !from.supports(Feature::HeldJobs) {
             hold::hold_restored_work(state, events);
         }

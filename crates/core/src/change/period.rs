@@ -3,13 +3,12 @@
 //!
 //! A job that has to wait is an ordinary blocked job, so an order survives restarts and retries.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::change::{cancel, offer};
 use crate::record::{
-    After, Cron, CronKind, Events, Job, JobId, Missed, OldRule, Overlap, Predecessor, Rerun,
-    ScheduledTime, Skip, SkipReason, Timestamp, When, WorkerId, limits,
+    After, Cron, CronKind, Events, Feature, Job, JobId, Missed, OldRule, Overlap, Predecessor,
+    Rerun, ScheduledTime, Skip, SkipReason, Timestamp, When, WorkerId, limits,
 };
 use crate::state::State;
 
@@ -33,17 +32,53 @@ pub(crate) fn admit(
     time: ScheduledTime,
     worker: Option<WorkerId>,
 ) -> Result<Option<After>, Skip> {
+    let after = decide(state, events, cron, way, time, worker)?;
+    if after.is_some()
+        || !cron.policy.is_exclusive()
+        || !state.level.supports(Feature::PeriodOutcomes)
+    {
+        return Ok(after);
+    }
+    // The jobs of a backfill take turns with the others. They cause no skip.
+    let is_own = |job: &Job| matches!(way, Way::Backfill(_)) && state.is_in_backfill(cron, job);
+    let at = if time.is_backfill { state.now } else { time.at };
+    let others = state.line_of(cron, worker).filter(|job| !is_own(job) && state.may_delay(job, at));
+    Ok(others.max_by_key(|job| job.sequence).map(|job| After::end_of(job.id)))
+}
+
+/// Checks whether other jobs stand for the period.
+fn is_covered(state: &State, cron: &Cron, way: Way, time: ScheduledTime) -> bool {
+    if state.level.supports(Feature::PeriodOutcomes) {
+        // The earlier ticks of this entry have changed the record.
+        let periods = &state.crons.get(&cron.key()).map_or(cron, Arc::as_ref).history.periods;
+        return time.is_period
+            && match way {
+                Way::Tick => periods.has_job_for(time, state.now),
+                Way::Retry => periods.is_taken(time),
+                Way::Backfill(_) | Way::ByHand => false,
+            };
+    }
     let periods = &cron.history.periods;
-    let is_covered = match way {
+    match way {
         Way::Tick | Way::Backfill(Rerun::None | Rerun::Failed) => periods.has_date(time),
         Way::Retry => {
             !state.level.replays(OldRule::RetriesRepeatPeriods)
                 && time.is_period
-                && periods.is_taken(time)
+                && periods.is_taken_whole(time)
         }
         Way::Backfill(Rerun::All) | Way::ByHand => false,
-    };
-    if is_covered {
+    }
+}
+
+fn decide(
+    state: &mut State,
+    events: &mut Events,
+    cron: &Cron,
+    way: Way,
+    time: ScheduledTime,
+    worker: Option<WorkerId>,
+) -> Result<Option<After>, Skip> {
+    if is_covered(state, cron, way, time) {
         return Err(Skip { reason: SkipReason::Covered, job: None });
     }
     let may_overlap = matches!(cron.policy.overlap, Overlap::Allow | Overlap::Auto);
@@ -83,9 +118,12 @@ fn is_in_line(state: &State, cron: &Cron, time: ScheduledTime) -> bool {
         .unfinished_jobs_of(cron)
         .take(limits::BULK_MAX)
         .filter(|job| counts(state, job, time.at));
-    let mut starts = oldest.filter_map(|job| work_started_at(job));
+    let mut starts = oldest.filter_map(|job| job.work_started_at());
+    let is_waiting = |job: &Arc<Job>| job.is_unstarted_tick() && counts(state, job, time.at);
     is_auto
-        && newest(state, cron, time, None).is_some_and(|job| work_started_at(job).is_none())
+        && (newest(state, cron, time, None).is_some_and(|job| job.work_started_at().is_none())
+            || state.level.supports(Feature::PeriodOutcomes)
+                && state.line_of(cron, None).any(is_waiting))
         && !starts.any(|at| Some(at) < time.previous)
 }
 
@@ -98,14 +136,17 @@ fn merge(state: &mut State, cron: &Cron, time: ScheduledTime) -> Option<JobId> {
     {
         return None;
     }
-    let job = newest(state, cron, time, None).filter(|job| work_started_at(job).is_none())?;
+    let job = newest(state, cron, time, None).filter(|job| job.work_started_at().is_none())?;
     // An edit may be the very reason why a new job could start.
     let mut spec = cron.spec.clone();
     offer::complete(state, &mut spec, cron.retries);
     job.extra().cron?.tick?;
     let own = job.period().filter(|_| job.spec == spec)?;
-    let id = job.id;
+    let (id, is_next) = (job.id, time.previous == Some(own.at));
     if job.has_process() {
+        if !is_next && state.level.supports(Feature::PeriodOutcomes) {
+            return None;
+        }
         let previous = own.previous.min(time.previous);
         let job = state.change(id, |job| {
             job.extra_mut().scheduled = Some(ScheduledTime { previous, ..time });
@@ -113,19 +154,6 @@ fn merge(state: &mut State, cron: &Cron, time: ScheduledTime) -> Option<JobId> {
         state.record_period(&job);
     }
     Some(id)
-}
-
-/// Returns when a worker, a person or a wait began with the job's work. A retry continues work that has begun.
-fn work_started_at(job: &Job) -> Option<Timestamp> {
-    if job.retry_from != job.id {
-        return Some(job.created_at);
-    }
-    let Some(run) = job.workflow_run() else { return job.started_at() };
-    let steps = run.workflow.steps().iter().zip(&run.steps);
-    let starts = steps.filter_map(|(step, it)| {
-        if step.only_waits() { it.released_at } else { it.started_at.or(it.ended_at) }
-    });
-    starts.min()
 }
 
 /// Returns the unfinished job that the cron created last. Ids are in that order except within one entry.
@@ -137,7 +165,8 @@ fn newest<'a>(
 ) -> Option<&'a Arc<Job>> {
     let last: Vec<_> = match worker {
         Some(worker) => state.index.pinned_by(cron.id, worker).take(limits::BULK_MAX).collect(),
-        None => jobs_of(state, cron)
+        None => state
+            .job_ids_of(cron)
             .into_iter()
             .flat_map(|all| all.iter().rev().take(limits::BULK_MAX))
             .copied()
@@ -155,16 +184,12 @@ fn after_newest(
     time: ScheduledTime,
     worker: Option<WorkerId>,
 ) -> Option<After> {
-    let job = newest(state, cron, time, worker)?.id;
-    Some(After { jobs: vec![Predecessor { job, conclusion: None }], when: When::Always })
+    newest(state, cron, time, worker).map(|job| After::end_of(job.id))
 }
 
-/// Checks whether `overlap` and the order of ticks apply between a job and the tick `at`. The work that a restore holds
-/// does not delay later ticks.
+/// Checks whether `overlap` and the order of ticks apply between a job and the tick `at`.
 pub(crate) fn counts(state: &State, job: &Job, at: Timestamp) -> bool {
-    !job.is_backfill()
-        && !job.is_trial()
-        && state.restore_of(job).is_none_or(|it| at <= it.lost_until())
+    !job.is_backfill() && state.may_delay(job, at)
 }
 
 /// Applies the overlap policy to the cron's unfinished jobs, except backfills and trials. Returns the jobs that the
@@ -179,7 +204,7 @@ fn apply_overlap_policy(
     let max = limits::REPLACED_PER_TICK_MAX;
     let pinned =
         worker.map(|worker| state.index.pinned_by(cron.id, worker).take(max + 1).collect());
-    let previous = pinned.as_ref().map_or_else(|| jobs_of(state, cron), |pinned| vec![pinned]);
+    let previous = pinned.as_ref().map_or_else(|| state.job_ids_of(cron), |pinned| vec![pinned]);
     let overlaps = |id: &&JobId| state.jobs.get(id).is_some_and(|job| counts(state, job, time.at));
     let first = previous.iter().filter_map(|jobs| jobs.iter().find(overlaps)).min();
     let Some(first) = first.copied() else { return Ok(None) };
@@ -215,17 +240,4 @@ fn after_all(state: &State, earlier: &[JobId]) -> Option<After> {
     let jobs = earlier.iter().map(|job| Predecessor { job: *job, conclusion: None });
     (earlier.len() <= limits::PREDECESSORS_MAX && earlier.iter().all(has_started))
         .then(|| After { jobs: jobs.collect(), when: When::Always })
-}
-
-/// Returns the live jobs of a cron. The unnamed cron also owns the jobs of deleted crons, so that deleting
-/// and recreating it does not allow an overlap.
-pub(crate) fn jobs_of<'a>(state: &'a State, cron: &Cron) -> Vec<&'a BTreeSet<JobId>> {
-    let action = cron.spec.action.as_str();
-    if cron.name.is_some() {
-        return state.index.of_cron(action, cron.id).into_iter().collect();
-    }
-    let named = state.crons.of_action(action).filter(|other| other.name.is_some());
-    let named: BTreeSet<_> = named.map(|other| other.id).collect();
-    let all = state.index.of_crons(action).filter(|(id, _)| *id == cron.id || !named.contains(id));
-    all.map(|(_, jobs)| jobs).collect()
 }

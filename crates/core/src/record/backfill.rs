@@ -21,8 +21,9 @@ pub enum BackfillChange {
     Cancel(CronKey),
     /// Removes periods from the records of their crons, so that a backfill runs the ticks of deleted jobs again.
     Forget(Vec<CronPeriod>),
-    /// Gives up on the cron's holes within a range.
-    Dismiss { cron: CronKey, range: TimeRange },
+    /// Gives up on the cron's holes within a range, or on the days `from` and `to` and between them if dates identify its
+    /// periods.
+    Dismiss { cron: CronKey, range: TimeRange, from: Option<Day>, to: Option<Day> },
 }
 
 /// The period of a cron's finished job.

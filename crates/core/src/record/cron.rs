@@ -10,16 +10,15 @@ use crate::record::{
 };
 
 mod firing;
-mod holes;
 mod key;
+mod outcomes;
 mod periods;
 mod policy;
 mod tick;
 
 pub use firing::{Firing, Passed};
-pub use holes::{Holes, TimeRange};
 pub use key::CronKey;
-pub use periods::{PeriodOutcome, Periods, TickPeriod};
+pub use periods::{PeriodOutcome, Periods, TickPeriod, TimeRange};
 pub use policy::{CronKind, CronPolicy, Missed, Overlap, Shift};
 pub use tick::{Skip, SkipReason, TickCounts, TickHistory, TickOutcome, TickRecord, Ticked};
 
@@ -241,6 +240,13 @@ impl Cron {
         } else {
             SkipReason::Missed
         }
+    }
+
+    /// Checks whether a tick needs a job. A schedule that is paused before its first job has not begun yet.
+    pub(crate) fn has_periods(&self, was_paused: bool) -> bool {
+        let TickCounts { fired, skipped } = &self.history.counts;
+        let has_begun = *fired > 0 || skipped.contains_key(&SkipReason::Expired);
+        !self.policy.everywhere && (has_begun || !was_paused)
     }
 
     /// Checks whether an identical command created this cron.

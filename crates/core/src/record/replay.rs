@@ -9,6 +9,8 @@
 
 use crate::record::{Level, Worker};
 
+pub(crate) mod holes;
+mod periods;
 pub(crate) mod texts;
 
 /// Declares [`OldRule`] and the first level at which each rule no longer applies.

@@ -1,11 +1,9 @@
-//! Stores the running or most recent backfill of each cron, and records the periods that its jobs cover.
+//! Stores the running or most recent backfill of each cron.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::record::{
-    Backfill, Cron, CronKey, CronPeriod, Job, OldRule, PeriodOutcome, TickPeriod, Timestamp, limits,
-};
+use crate::record::{Backfill, Cron, CronKey, Job, limits};
 use crate::state::State;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -70,51 +68,6 @@ impl State {
     /// Returns the cron that created a job, if it still exists.
     pub(crate) fn cron_of(&self, job: &Job) -> Option<&Arc<Cron>> {
         self.crons.get(&self.crons.key_of(&job.spec.action, job.extra().cron?.id)?)
-    }
-
-    /// Returns the period that a job covers, if its cron still exists.
-    pub fn period_of(&self, job: &Job) -> Option<CronPeriod> {
-        let (time, outcome) = (job.period()?, PeriodOutcome::of(job));
-        let period = TickPeriod {
-            after: time.previous?,
-            until: time.at,
-            day: time.day,
-            outcome,
-            has_failed: job.counts_as_failure(self.level),
-            repeats_success: false,
-        };
-        Some(CronPeriod { cron: self.cron_of(job)?.key(), period })
-    }
-
-    /// Returns the start of the first period of this schedule's ticks whose job is unresolved.
-    pub(crate) fn unresolved_since(&self, cron: &Cron) -> Option<Timestamp> {
-        let failed =
-            cron.history.periods.all.iter().filter(|it| it.outcome == PeriodOutcome::Failed);
-        let mut own = failed.filter(|it| it.until > cron.anchor);
-        own.find(|it| self.failures.has_tick(&cron.key(), it.until)).map(|it| it.after)
-    }
-
-    /// Checks whether other jobs of its schedule stand for the work of a finished job.
-    pub fn is_period_taken(&self, job: &Job) -> bool {
-        self.cron_of(job)
-            .zip(job.period())
-            .is_some_and(|(cron, time)| cron.history.periods.is_taken(time))
-    }
-
-    /// Records the period of a job that is new, or that has finished and has no retry.
-    pub(crate) fn record_period(&mut self, job: &Job) {
-        let Some(CronPeriod { cron: key, period }) = self.period_of(job) else { return };
-        let backfill = self.backfill(&key).filter(|backfill| backfill.is_running());
-        let needed = backfill.map(|backfill| backfill.request.after..=backfill.request.until);
-        let has_holes = !self.level.replays(OldRule::NoHoles);
-        let has_started = job.started_at().is_some() || job.retries_left < job.retries_total;
-        self.crons.change(&key, |cron| {
-            if has_holes {
-                cron.history.periods.put_with_holes(period, has_started, needed.as_ref());
-            } else {
-                cron.history.periods.put(period, needed.as_ref());
-            }
-        });
     }
 
     /// Checks whether the leader should propose more ticks for a backfill. It waits for the jobs in its range that are

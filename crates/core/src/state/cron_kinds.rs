@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::record::{Cron, CronKind, Missed, Parameters, ScheduledTime, Step, StepKind};
+use crate::record::{Cron, CronKind, Missed, Parameters, Rerun, ScheduledTime, Step, StepKind};
 use crate::state::State;
 
 /// The texts by which a definition or a parameter refers to the end of its period, or to its date.
@@ -48,6 +48,27 @@ impl<'a> CronKinds<'a> {
         } else {
             CronKind::Latest
         })
+    }
+
+    /// Checks whether a cron has holes that no later tick will cover.
+    pub fn needs_backfill(&self, cron: &Cron) -> bool {
+        let periods = &cron.history.periods;
+        let mut since = periods.all.iter().skip_while(|it| !it.is_hole);
+        let is_passed =
+            since.any(|it| cron.next_run.is_none() || !Rerun::Failed.repeats(it.outcome));
+        periods.open_holes().next().is_some()
+            && self.of(cron).is_some_and(|kind| kind != CronKind::Latest || is_passed)
+    }
+
+    /// Returns the kind of a cron whose record may start or stop going by date before its next tick.
+    pub fn to_check(&self, cron: &Cron) -> Option<CronKind> {
+        let periods = &cron.history.periods;
+        let is_current = cron.last_tick > Some(cron.anchor)
+            && periods.is_by_date == (periods.kind == Some(CronKind::Dates));
+        if is_current {
+            return None;
+        }
+        self.of(cron).filter(|kind| periods.is_by_date || *kind == CronKind::Dates)
     }
 
     /// Visits the definitions and parameters of the cron's action and of its steps. Returns whether a step has `wait_for`.

@@ -190,9 +190,10 @@ impl State {
 
     /// A blocked job waits for its predecessor first, because a rival may appear until then.
     fn rival_in_schedule(&self, job: &Job) -> Option<JobId> {
-        let is_exclusive = |job: &Job| !job.is_backfill() && !job.is_trial();
-        let cron = self.cron_of(job).filter(|_| is_exclusive(job) && job.step().is_none())?;
-        if matches!(cron.policy.overlap, Overlap::Allow | Overlap::Auto) {
+        let cron = self.cron_of(job).filter(|_| job.step().is_none())?;
+        let is_exclusive =
+            |job: &Job| (!job.is_backfill() || cron.policy.is_exclusive()) && !job.is_trial();
+        if !is_exclusive(job) || matches!(cron.policy.overlap, Overlap::Allow | Overlap::Auto) {
             return None;
         }
         if job.is_blocked() {

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use stint_consensus::blocking;
 use stint_core::limits::{CRON_CALENDARS_MAX, NAME_BYTES_MAX};
 use stint_core::{
-    AllowedDays, Command, Cron, CronId, CronKey, CronPolicy, Firing, NewCron, Refusal, State,
-    Timestamp,
+    AllowedDays, Command, Cron, CronId, CronKey, CronKinds, CronPolicy, Firing, NewCron, Refusal,
+    State, Timestamp,
 };
 use stint_proto::v0;
-use stint_schedule::Schedule;
+use stint_schedule::{Replaced, Schedule};
 use uuid::Uuid;
 
 use super::jobs::{check_spec_size, expect_done};
@@ -85,10 +85,13 @@ impl Api {
             .checked_within(&policy)?;
         let id = CronId::from_bytes(Uuid::now_v7().into_bytes());
         // The first tick must be later than any time that the log has already processed.
-        let new = |undecided| -> Result<NewCron, ApiError> {
+        let new = |mut undecided: Option<Firing>| -> Result<NewCron, ApiError> {
             let anchor = self.replica.now().max(self.replica.with_state(State::now));
-            let previous = self.replica.with_state(|state| state.cron(&key).cloned());
-            let anchor = schedule.anchor_after(previous.as_deref(), anchor);
+            let previous = self.replica.with_state(|state| {
+                let cron = state.cron(&key)?;
+                Some(Replaced::new(state, &CronKinds::new(state), cron))
+            });
+            let anchor = schedule.anchor_after(previous.as_ref(), undecided.as_mut(), anchor);
             Ok(NewCron {
                 id,
                 name: key.name.clone(),
@@ -212,8 +215,9 @@ impl Api {
                     Schedule::parse(&schedule, Some(&time_zone))?.checked_within(&policy)?;
                 let days = self.calendar_days(caller, &policy).await?;
                 let schedule = schedule.shifted(shift, days.as_ref());
-                let first = Some(schedule.first_run(now)?).filter(|tick| *tick != NewCron::ENDED);
-                (schedule, now, first, None, days)
+                let anchor = schedule.anchor_after(None, None, now);
+                let first = Some(schedule.first_run(anchor)?).filter(|it| *it != NewCron::ENDED);
+                (schedule, anchor, first, None, days)
             }
             (true, true) | (false, false) => {
                 let expected = "either a schedule or the `action` of an existing one";
@@ -234,10 +238,11 @@ impl Api {
             let due = |tick| cron.as_ref().map_or(tick, |cron: &Arc<Cron>| cron.with_jitter(tick));
             let ticks = std::iter::successors(first, next).take(count).map(due);
             let time_zone = schedule.time_zone().unwrap_or_default().to_owned();
+            let policy = cron.as_ref().map_or(&policy, |cron| &cron.policy);
             v0::PreviewScheduleResponse {
                 ticks: ticks.map(parse::timestamp).collect(),
                 time_zone,
-                in_words: stint_schedule::in_words(schedule.text()).unwrap_or_default(),
+                in_words: stint_schedule::in_words(schedule.text(), policy).unwrap_or_default(),
             }
         };
         blocking(predict).await.map_err(|error| ApiError::internal(&error.to_string()))

@@ -256,7 +256,7 @@ fn upcoming(
         name: cron.name.as_deref().unwrap_or_default().to_owned(),
         next_run: Some(timestamp(due)),
         ticks,
-        in_words: in_words(&cron.schedule).unwrap_or_default(),
+        in_words: in_words(&cron.schedule, &cron.policy).unwrap_or_default(),
         time_zone: cron.time_zone.clone().unwrap_or_default(),
     };
     Some((due, runs))

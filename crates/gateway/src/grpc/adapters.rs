@@ -53,6 +53,11 @@ pub(super) async fn resume_job(
     call.resume_job(request.into_inner()).await.map_err(|error| for_submission(has_key, &error))
 }
 
+pub(super) async fn run_cron(call: &Call, request: Request<v0::RunCronRequest>) -> Result<v0::Job> {
+    let has_key = !request.get_ref().idempotency_key.is_empty();
+    call.run_cron(request.into_inner()).await.map_err(|error| for_submission(has_key, &error))
+}
+
 pub(super) async fn bulk_jobs(
     call: &Call,
     request: Request<v0::BulkJobsRequest>,

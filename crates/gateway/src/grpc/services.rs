@@ -98,7 +98,7 @@ services! {
         delete_cron(DeleteCronRequest) -> v0::DeleteCronResponse;
         pause_cron(PauseCronRequest) -> v0::Cron;
         resume_cron(ResumeCronRequest) -> v0::Cron;
-        run_cron(RunCronRequest) -> v0::Job;
+        run_cron(RunCronRequest) -> v0::Job = adapters;
         start_backfill(StartBackfillRequest) -> v0::StartBackfillResponse;
         cancel_backfill(CancelBackfillRequest) -> v0::Backfill;
         get_cron_history(GetCronHistoryRequest) -> v0::GetCronHistoryResponse;

@@ -48,7 +48,7 @@ pub(crate) fn cron(runs: &CronRuns) -> v0::Cron {
         name: cron.name.as_deref().unwrap_or_default().to_owned(),
         set: cron.set.as_deref().unwrap_or_default().to_owned(),
         tags: runs.tags.clone(),
-        in_words: stint_schedule::in_words(&cron.schedule).unwrap_or_default(),
+        in_words: stint_schedule::in_words(&cron.schedule, &cron.policy).unwrap_or_default(),
         except: cron.policy.except.iter().cloned().collect(),
         only: cron.policy.only.iter().cloned().collect(),
         health: runs.health.as_deref().map(health_message),

@@ -213,9 +213,10 @@ fn cron_matches_the_documented_json() {
 }
 
 #[test]
-fn finished_schedule_has_no_next_run() {
+fn finished_schedule_never_runs_next() {
     let json = serde_json::to_string(&license_cron(None, Some("Europe/Berlin"))).unwrap();
-    let end = format!(r#""stopTimeout":"","timeZone":"Europe/Berlin",{EXTRA_FIELDS}"#);
+    let end =
+        format!(r#""nextRun":"9999-01-01T00:00:00Z","timeZone":"Europe/Berlin",{EXTRA_FIELDS}"#);
     assert!(json.ends_with(&end), "{json}");
 }
 

@@ -66,6 +66,7 @@ fn outcome(period: &RunPeriod) -> &'static str {
         Some(PeriodOutcome::Succeeded) => "succeeded",
         Some(PeriodOutcome::Failed) => "failed",
         Some(PeriodOutcome::Canceled) => "canceled",
+        Some(PeriodOutcome::Skipped) => "skipped",
         None if period.skip_reason.is_some() => "skipped",
         None => "unknown",
     }

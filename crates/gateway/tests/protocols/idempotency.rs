@@ -14,10 +14,14 @@ const LATER: &str = r#"{"action":"noop","scheduledAt":"2099-01-01T00:00:00Z"}"#;
 
 /// Posts a submission with extra header lines.
 async fn post(cluster: &TestCluster, lines: &str, body: &str) -> HttpResponse {
+    post_to(cluster, "jobs", lines, body).await
+}
+
+async fn post_to(cluster: &TestCluster, path: &str, lines: &str, body: &str) -> HttpResponse {
     let length = body.len();
     cluster
         .ask(&format!(
-            "POST /api/v0/jobs HTTP/1.1\r\nHost: x\r\nConnection: close\r\n{lines}\
+            "POST /api/v0/{path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n{lines}\
              Content-Type: application/json\r\nContent-Length: {length}\r\n\r\n{body}"
         ))
         .await
@@ -131,6 +135,24 @@ async fn concurrent_submissions_with_one_key_create_one_job() {
     assert_eq!(ids.len(), CLIENTS);
     assert!(ids.iter().all(|id| *id == ids[0]), "{ids:?}");
     assert_eq!(count(&cluster).await, 1);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_key_runs_a_schedule_once() {
+    let cluster = TestCluster::start().await;
+    cluster.post("/api/v0/crons", r#"{"action":"noop","schedule":"0 0 1 1 *"}"#).await;
+    let run = async |key: &str, body: &str| {
+        post_to(&cluster, "crons/noop/run", &format!("Idempotency-Key: {key}\r\n"), body).await
+    };
+    let first = id(&run("january", "{}").await);
+    assert_eq!(id(&run("january", "{}").await), first);
+    cluster.post(&format!("/api/v0/jobs/{first}/cancel"), "").await;
+    assert_eq!(id(&run("january", "{}").await), first, "it has finished");
+    for other in [r#"{"at":"2020-01-01"}"#, r#"{"trial":true}"#, r#"{"parameters":{"a":"b"}}"#] {
+        assert_eq!(run("january", other).await.status, 409, "{other}");
+    }
+    assert_ne!(id(&run("february", "{}").await), first);
     cluster.stop().await;
 }
 

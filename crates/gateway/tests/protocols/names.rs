@@ -55,7 +55,10 @@ async fn crons_are_addressed_by_name() {
     let cluster = TestCluster::start().await;
     put(&cluster, &json!({})).await;
     let weekly = put(&cluster, &json!({"name": "weekly", "paused": true})).await;
-    assert_eq!((&weekly["isPaused"], weekly.get("nextRun")), (&json!(true), None));
+    assert_eq!(
+        (&weekly["isPaused"], &weekly["nextRun"]),
+        (&json!(true), &json!("9999-01-01T00:00:00Z"))
+    );
     assert_eq!(put(&cluster, &json!({"name": "weekly"})).await, weekly, "the cron stays paused");
     let resumed = cluster.post("/api/v0/crons/noop/resume?name=weekly", "").await.json();
     assert_eq!((&resumed["id"], &resumed["isPaused"]), (&weekly["id"], &json!(false)));

@@ -50,11 +50,12 @@ impl Schedule {
         let mut schedule =
             Self::after_tick(cron, days, periods.end.filter(|end| *end > cron.anchor))?;
         if cron.time_zone.is_some() && cron.policy.shift.is_none() {
-            let covered = periods.all.iter().flat_map(|it| [it.after, it.until]);
+            let start = cron.anchor.max(schedule.start().unwrap_or_default());
+            let starts = periods.all.iter().filter(|it| it.days == 0).map(|it| it.after);
+            let covered = starts.chain(periods.all.iter().map(|it| it.until));
             let open = periods.holes.all.iter().flat_map(|it| [it.after, it.until]);
-            schedule.add_stand_ins(
-                covered.chain(open).chain(cron.next_run).filter(|at| *at > cron.anchor),
-            );
+            schedule
+                .add_stand_ins(covered.chain(open).chain(cron.next_run).filter(|at| *at > start));
         }
         Ok(schedule)
     }

@@ -1,6 +1,6 @@
 //! The ticks of a cron in both directions of time, for scheduled times and backfills.
 
-use stint_core::{AllowedDays, Cron, Day, ScheduledTime, Timestamp};
+use stint_core::{AllowedDays, Cron, CronPolicy, Day, ScheduledTime, Timestamp};
 
 use super::{Schedule, Ticks};
 use crate::error::ScheduleError;
@@ -51,7 +51,7 @@ impl Timeline {
     /// Like [`Self::ticks`], but returns the scheduled times.
     pub fn times(&self, after: Timestamp, until: Timestamp) -> impl Iterator<Item = ScheduledTime> {
         self.ticks(after, until).scan(None, |previous: &mut Option<Timestamp>, at| {
-            let previous = previous.replace(at).or_else(|| self.previous(at, None));
+            let previous = previous.replace(at).or_else(|| self.period_start(at, None));
             Some(ScheduledTime { day: self.schedule.day(at), previous, ..ScheduledTime::utc(at) })
         })
     }
@@ -81,8 +81,17 @@ impl Timeline {
     /// Returns the scheduled time of a job for `at`, which need not be a tick. Passing a recent earlier tick as
     /// `hint` only shortens the search for the previous one.
     pub fn time_of(&self, at: Timestamp, hint: Option<Timestamp>) -> ScheduledTime {
-        let previous = self.previous(at, hint);
+        let previous = self.period_start(at, hint);
         ScheduledTime { day: self.schedule.day(at), previous, ..ScheduledTime::utc(at) }
+    }
+
+    /// Returns the last tick before `at`. For the first tick of all, that is the one that the expression alone would have.
+    fn period_start(&self, at: Timestamp, hint: Option<Timestamp>) -> Option<Timestamp> {
+        self.previous(at, hint).or_else(|| {
+            self.next_after(just_before(at)).filter(|tick| *tick == at)?;
+            let schedule = self.schedule.clone().within(&CronPolicy::default()).ok()?;
+            Self { schedule, anchor: self.anchor, days: None }.previous(at, None)
+        })
     }
 
     /// Returns the last tick before `at`. A schedule can only be searched forward, so this finds any earlier tick
@@ -99,4 +108,8 @@ impl Timeline {
         }
         Some(found)
     }
+}
+
+pub(super) const fn just_before(at: Timestamp) -> Timestamp {
+    Timestamp::from_ms(at.as_ms().saturating_sub(1))
 }

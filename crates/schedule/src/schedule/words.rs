@@ -1,9 +1,10 @@
 //! Spells out a schedule in English. The words come from the parsed values, so they say what a schedule does even
 //! where its text suggests otherwise: `*/45` is not every 45 minutes.
 
-use stint_core::Span;
+use stint_core::{CronPolicy, Span};
 
 use super::{expand_shorthand, parse_every, split_zone_prefix};
+use crate::dates::Every;
 use crate::field::{Dialect, Field};
 use crate::values::Values;
 use crate::values::month_day::{DayOfMonth, MonthDay};
@@ -14,9 +15,32 @@ const TIMES_LISTED_MAX: usize = 4;
 const WEEKDAYS: [&str; 7] =
     ["Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday"];
 
-/// Describes a schedule, such as "at 02:30 on Monday to Friday". Returns `None` if a field is invalid. It is much
-/// cheaper than parsing a [`super::Schedule`].
-pub fn in_words(text: &str) -> Option<String> {
+/// Describes a schedule with the dates of its policy, such as "at 02:30 on Monday, in every 2nd week, from 2027-01-04".
+/// Returns `None` if a field is invalid. It is much cheaper than parsing a [`super::Schedule`].
+pub fn in_words(text: &str, policy: &CronPolicy) -> Option<String> {
+    let mut words = expression(text)?;
+    let cycle = match policy.every.as_deref().map(Every::parse).transpose().ok()? {
+        Some(Every::Days { length: 1, cycle }) => Some((cycle, "day")),
+        Some(Every::Days { length, cycle }) => Some((cycle / length, "week")),
+        Some(Every::Months(cycle)) => Some((cycle, "month")),
+        None => None,
+    };
+    if let Some((count @ 2.., unit)) = cycle {
+        words = match words.strip_suffix(" every day").filter(|_| unit == "day") {
+            Some(times) => format!("{times} every {} day", ordinal(count)),
+            None if unit == "day" => format!("{words}, on every {} day", ordinal(count)),
+            None => format!("{words}, in every {} {unit}", ordinal(count)),
+        };
+    }
+    Some(match (&policy.starts, &policy.ends) {
+        (Some(starts), Some(ends)) => format!("{words}, from {starts} to {ends}"),
+        (Some(starts), None) => format!("{words}, from {starts}"),
+        (None, Some(ends)) => format!("{words}, until {ends}"),
+        (None, None) => words,
+    })
+}
+
+fn expression(text: &str) -> Option<String> {
     let words: Vec<_> = split_zone_prefix(text).0.split_whitespace().collect();
     let [second, minute, hour, day, month, weekday] = match words.as_slice() {
         [every, rest @ ..] if every.eq_ignore_ascii_case("@every") => {
@@ -212,12 +236,14 @@ fn weekday(day: u8) -> String {
     WEEKDAYS.get(usize::from(day % 7)).copied().unwrap_or_default().to_owned()
 }
 
-fn ordinal(day: u8) -> String {
-    let suffix = match day {
-        1 | 21 | 31 => "st",
-        2 | 22 => "nd",
-        3 | 23 => "rd",
+fn ordinal(number: impl Into<u32>) -> String {
+    let number = number.into();
+    let suffix = match number % 10 {
+        _ if number / 10 % 10 == 1 => "th",
+        1 => "st",
+        2 => "nd",
+        3 => "rd",
         _ => "th",
     };
-    format!("{day}{suffix}")
+    format!("{number}{suffix}")
 }

@@ -3,8 +3,10 @@
 use std::iter::successors;
 use std::sync::Arc;
 
-use stint_core::{AllowedDays, Calendar, CronPolicy, NewCron, Shift, Timestamp};
-use stint_schedule::Schedule;
+use stint_core::{
+    AllowedDays, Calendar, Cron, CronId, CronPolicy, Generation, JobSpec, NewCron, Shift, Timestamp,
+};
+use stint_schedule::{Replaced, Schedule};
 
 use super::timeline::{at, day};
 
@@ -63,5 +65,45 @@ fn counting_stops_at_the_end() {
             (Ok(all.len()), all.last())
         );
         assert_eq!(schedule.first_run(later), Ok(NewCron::ENDED));
+    }
+}
+
+#[test]
+fn an_interval_counts_from_its_first_date() {
+    let schedule = within("@every 2w", "Europe/Berlin", ["2027-03-01", "", ""]);
+    for (now, first) in [
+        ("2027-01-09T12:00:00Z", "2027-02-28T23:00:00Z"),
+        ("2027-03-02T12:00:00Z", "2027-03-14T23:00:00Z"),
+    ] {
+        let anchor = schedule.anchor_after(None, None, at(now));
+        assert_eq!(schedule.first_run(anchor), Ok(at(first)));
+    }
+}
+
+#[test]
+fn only_a_new_start_or_interval_moves_its_ticks() {
+    let new = NewCron {
+        id: CronId::from_bytes([1; 16]),
+        name: None,
+        set: None,
+        paused: None,
+        spec: JobSpec::of("pay"),
+        retries: None,
+        schedule: "@every 2w".to_owned(),
+        time_zone: None,
+        policy: CronPolicy { starts: Some("2027-01-01".to_owned()), ..CronPolicy::default() },
+        anchor: at("2027-01-05T09:00:00Z"),
+        next_run: at("2027-01-19T09:00:00Z"),
+        undecided: None,
+    };
+    let old = Replaced { cron: Arc::new(Cron::new(new, Generation(1))), days: None, kind: None };
+    for (text, starts, first) in [
+        ("@every 2w", "2027-01-01", "2027-02-02T09:00:00Z"),
+        ("@every 2w", "2027-01-02", "2027-01-30T00:00:00Z"),
+        ("@every 1w", "2027-01-01", "2027-01-22T00:00:00Z"),
+    ] {
+        let schedule = within(text, "UTC", [starts, "2030-01-01", ""]);
+        let anchor = schedule.anchor_after(Some(&old), None, at("2027-01-20T12:00:00Z"));
+        assert_eq!(schedule.first_run(anchor), Ok(at(first)), "{text} from {starts}");
     }
 }

@@ -1,5 +1,6 @@
 //! Schedules in English.
 
+use stint_core::CronPolicy;
 use stint_schedule::in_words;
 
 #[test]
@@ -30,13 +31,34 @@ fn words_say_what_a_schedule_does() {
         ("0 9 * DEC MON#1", "at 09:00 on the 1st Monday of the month in December"),
         ("0 9 * * FRIL", "at 09:00 on the last Friday of the month"),
     ] {
-        assert_eq!(in_words(text).as_deref(), Some(words), "{text}");
+        assert_eq!(in_words(text, &CronPolicy::default()).as_deref(), Some(words), "{text}");
+    }
+}
+
+#[test]
+fn words_include_the_dates_and_the_interval() {
+    let (first, last) = ("2027-03-02", "2027-12-31");
+    for (text, dates, words) in [
+        ("15 7 * * *", [first, "", "3d"], "at 07:15 every 3rd day, from 2027-03-02"),
+        ("15 7 * * *", [first, "", "1d"], "at 07:15 every day, from 2027-03-02"),
+        ("@hourly", [first, "", "112d"], "every hour, on every 112th day, from 2027-03-02"),
+        ("@weekly", [first, "", "2w"], "at 00:00 on Sunday, in every 2nd week, from 2027-03-02"),
+        (
+            "@monthly",
+            [first, last, "3mo"],
+            "at 00:00 on the 1st of the month, in every 3rd month, from 2027-03-02 to 2027-12-31",
+        ),
+        ("@every 2w", ["", last, ""], "every 14 days, until 2027-12-31"),
+    ] {
+        let [starts, ends, every] = dates.map(|it| (!it.is_empty()).then(|| it.to_owned()));
+        let policy = CronPolicy { starts, ends, every, ..CronPolicy::default() };
+        assert_eq!(in_words(text, &policy).as_deref(), Some(words));
     }
 }
 
 #[test]
 fn invalid_schedules_have_no_words() {
     for text in ["", "@reboot", "@every", "* * *", "61 * * * *"] {
-        assert_eq!(in_words(text), None, "{text}");
+        assert_eq!(in_words(text, &CronPolicy::default()), None, "{text}");
     }
 }

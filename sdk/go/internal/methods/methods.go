@@ -72,6 +72,7 @@ var IsRead = map[string]bool{
 
 // IsKeyed lists the methods that an idempotency key makes safe to repeat.
 var IsKeyed = map[string]bool{
+	"/stint.v0.Crons/RunCron":       true,
 	"/stint.v0.Jobs/SubmitJob":      true,
 	"/stint.v0.Jobs/SubmitJobs":     true,
 	"/stint.v0.Jobs/RetryJob":       true,

@@ -69,6 +69,7 @@ export const IS_READ: Record<string, boolean> = {
 
 /** The methods that an idempotency key makes safe to repeat. */
 export const KEYED: ReadonlySet<string> = new Set([
+  "/stint.v0.Crons/RunCron",
   "/stint.v0.Jobs/SubmitJob",
   "/stint.v0.Jobs/SubmitJobs",
   "/stint.v0.Jobs/RetryJob",

@@ -178,7 +178,10 @@ impl Generator<'_> {
         self.propose(Command::Fire(all));
         if self.uses(Feature::Holes, 4) {
             let [after, until] = [2_000, 500].map(|most| at(self.now() - self.below(most)));
+            let day = (self.is_at(Level::new(10)) && self.one_in(2)).then(|| Day::utc(until));
             let change = BackfillChange::Dismiss {
+                from: day,
+                to: day,
                 cron: self.cron_key(),
                 range: TimeRange { after, until },
             };

@@ -130,7 +130,7 @@ fn a_schedule_runs_only_between_its_dates() {
     };
     let cluster = start(Options::one_replica(), &file("ends = 2020-12-01"));
     let cron = || cluster.get_with_retry(0, "/api/v0/crons/pay");
-    assert_eq!(cron()["nextRun"].as_str().unwrap_or_default(), "", "an ended schedule is accepted");
+    assert_eq!(cron()["nextRun"], "9999-01-01T00:00:00Z", "an ended schedule is accepted");
     cluster.stint_ok(&["status"]);
 
     cluster.apply(&file("starts = 2090-01-01"));

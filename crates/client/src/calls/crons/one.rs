@@ -5,6 +5,7 @@ use stint_proto::v0;
 use crate::calls::rpc::{change, rpc};
 use crate::client::Client;
 use crate::error::Error;
+use crate::transport::retry::Retry;
 
 /// A handle to one cron, created by [`Client::cron`]. Every method fails with
 /// [`NoSuchCron`](crate::Code::NoSuchCron) if the cron does not exist.
@@ -95,8 +96,8 @@ impl OneCron {
         self.run_with(v0::RunCronRequest::default()).await
     }
 
-    /// Like [`Self::run`], with the `parameters` and the scheduled time `at` of the request. The handle supplies the
-    /// action and name.
+    /// Like [`Self::run`], with the `parameters`, the scheduled time `at` and the `idempotency_key` of the request. The
+    /// handle supplies the action and name.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -109,7 +110,9 @@ impl OneCron {
     pub async fn run_with(&self, request: v0::RunCronRequest) -> Result<v0::Job, Error> {
         let (action, name) = self.names();
         let request = v0::RunCronRequest { action, name, ..request };
-        change!(self.client, CronsClient.run_cron(request)).await
+        // An older server ignores a key, so none is generated.
+        let retry = if request.idempotency_key.is_empty() { Retry::Unsafe } else { Retry::Keyed };
+        self.client.change(retry, rpc!(CronsClient.run_cron(request))).await
     }
 
     /// Starts to run the cron's past ticks. [`Self::get`] shows the progress. The handle supplies the action and name.

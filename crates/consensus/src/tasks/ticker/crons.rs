@@ -2,17 +2,16 @@
 //! timestamps, so replicas need not have the same time zone database.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::iter::successors;
 use std::sync::Arc;
 use std::time::Duration;
 
-use stint_core::limits::{FIRINGS_PER_ENTRY_MAX, TICKS_CAUGHT_UP_MAX, TICKS_PER_ENTRY_MAX};
+use stint_core::limits::{FIRINGS_PER_ENTRY_MAX, TICKS_PER_ENTRY_MAX};
 use stint_core::{
-    AllowedDays, COMPACTION_ACTION, Command, Cron, CronKey, CronKind, CronKinds, Day, Firing,
+    AllowedDays, COMPACTION_ACTION, Command, Cron, CronKey, CronKind, CronKinds, Firing,
     Generation, JobSpec, State, TeamName, Timestamp,
 };
 use stint_failpoint::failpoint;
-use stint_schedule::{Schedule, ScheduleError, Timeline};
+use stint_schedule::{ScheduleError, plan_firing};
 use tokio::time::Instant;
 
 use crate::blocking::blocking;
@@ -20,7 +19,6 @@ use crate::limits::{FIRE_BYTES_MAX, FIRING_TICKS_MAX, LEASE_CHECK_INTERVAL, SCHE
 use crate::requests::disk_space::SpaceClass;
 use crate::requests::handle::Requests;
 use crate::requests::memory::WorkSource;
-use crate::tasks::shifts;
 
 /// A due cron, and the days that its calendars allow, if it has any.
 type Due = (Arc<Cron>, Option<AllowedDays>);
@@ -144,55 +142,6 @@ fn plan_firings(due: &[Due], now: Timestamp) -> Plan {
     plan
 }
 
-/// Plans the due ticks of one cron. Skips those beyond the catch-up limit, and takes up to `ticks_max` of the
-/// rest.
-///
-/// Calendars allow or exclude whole days, so with `days` a firing covers one day and includes its date. The state
-/// machine decides whether the cron runs on that day; here the calendars only affect the catch-up count.
-fn plan_firing(
-    cron: &Cron,
-    days: Option<&AllowedDays>,
-    now: Timestamp,
-    ticks_max: usize,
-) -> Result<Firing, ScheduleError> {
-    let (schedule, next_run) = Schedule::of_cron(cron, days)?;
-    if let Some(moved) = shifts::move_to(cron, next_run) {
-        return Ok(moved);
-    }
-    let cursor = cron.next_run.unwrap_or(now);
-    let jitter_ms = cron.with_jitter(Timestamp::ZERO).as_ms();
-    let due_until = Timestamp::from_ms(now.as_ms().saturating_sub(jitter_ms));
-    let day = days.map(|_| schedule.day(cursor));
-    // If a clock change repeats midnight, the first one may be before the cursor.
-    let day_end = day.and_then(|day| schedule.before(Day(day.0.saturating_add(1))));
-    let until = day_end.map_or(due_until, |end| end.max(cursor).min(due_until));
-    let count_ticks = |count_max| schedule.count_ticks(cursor, until, count_max, cron.anchor);
-    let next_after = |tick: &Timestamp| schedule.next_after(*tick, cron.anchor);
-    let on_later_days = days.filter(|_| until < due_until).map_or(0, |days| {
-        let next_allowed = |tick: &Timestamp| schedule.next_on(days, *tick, cron.anchor);
-        let later = successors(next_allowed(&until), next_allowed);
-        later.take_while(|tick| *tick <= due_until).take(TICKS_CAUGHT_UP_MAX).count()
-    });
-    let kept = u64::try_from(TICKS_CAUGHT_UP_MAX - on_later_days).unwrap_or(u64::MAX);
-    let passed = count_ticks(u64::MAX).and_then(|all| count_ticks(all.count.saturating_sub(kept)));
-    let first = passed.map_or(Some(cursor), |passed| next_after(&passed.last));
-    let ticks: Vec<_> =
-        successors(first, next_after).take(ticks_max).take_while(|tick| *tick <= until).collect();
-    let next_run = ticks.last().map_or(first, next_after);
-    Ok(Firing {
-        cron: cron.key(),
-        generation: cron.generation,
-        cursor,
-        passed,
-        ticks,
-        has_more: on_later_days > 0 || next_run.is_some_and(|tick| tick <= until),
-        next_run,
-        day,
-        times: Vec::new(),
-        kind: None,
-    })
-}
-
 fn kinds_of(state: &State, due: &[Due]) -> BTreeMap<Generation, CronKind> {
     let kinds = CronKinds::new(state);
     due.iter().filter_map(|(cron, _)| Some((cron.generation, kinds.of(cron)?))).collect()
@@ -205,15 +154,12 @@ fn add_times(firings: &mut [Firing], due: &[Due], kinds: &BTreeMap<Generation, C
         let Some((cron, days)) = due.find(|(cron, _)| cron.generation == firing.generation) else {
             return;
         };
-        let Ok((schedule, _)) = Schedule::of_cron(cron, days.as_ref()) else { continue };
-        let timeline = Timeline::new(schedule, cron.anchor, days.clone());
-        let mut hint = cron.last_tick;
-        firing.times =
-            firing.ticks.iter().map(|tick| timeline.time_of(*tick, hint.replace(*tick))).collect();
-        firing.kind = kinds.get(&cron.generation).copied();
-        if firing.kind == Some(CronKind::Dates) && !timeline.is_alone_on_its_date(firing.cursor) {
-            firing.kind = Some(CronKind::Periods);
-        }
+        stint_schedule::add_times(
+            firing,
+            cron,
+            days.as_ref(),
+            kinds.get(&cron.generation).copied(),
+        );
     }
 }
 

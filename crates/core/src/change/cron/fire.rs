@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::change::expansion::Expansion;
-use crate::change::period::{self, Way, jobs_of};
+use crate::change::period::{self, Way};
 use crate::change::{everywhere, expected, new_job, notify, submit, workflow};
 use crate::record::bounds::{at_most, count};
 use crate::record::{
-    Answer, Cron, CronKind, CronLink, Detail, Event, Events, Firing, JobId, Missed, NewJob,
-    Notification, Occasion, OldRule, Origin, Overlap, Passed, Phrase, Policy, Reply, ScheduledTime,
-    Skip, SkipReason, Start, Subject, TickOutcome, TickRecord, TimeRange, Timestamp, WorkerId,
-    limits,
+    Answer, Cron, CronKind, CronLink, Detail, Event, Events, Feature, Firing, JobId, Missed,
+    NewJob, Notification, Occasion, OldRule, Origin, Overlap, Passed, Phrase, Policy, Reply,
+    ScheduledTime, Skip, SkipReason, Start, Subject, TickOutcome, TickRecord, TimeRange, Timestamp,
+    WorkerId, limits,
 };
 use crate::state::State;
 
@@ -34,16 +34,29 @@ pub(crate) fn fire(state: &mut State, events: &mut Events, firings: Vec<Firing>)
         if cron.as_ref().is_some_and(|cron| firing.moves(cron)) {
             let moved = state.crons.change(&firing.cron, |cron| cron.next_run = firing.next_run);
             events.extend(moved.map(Event::CronChanged));
+        } else if cron.as_ref().is_some_and(|cron| firing.states_kind(cron)) {
+            if state.level.supports(Feature::PeriodOutcomes) {
+                set_kind(state, &firing);
+            }
         } else if let Some(cron) = cron.filter(|cron| firing.is_valid_for(cron, state.now))
             && budget.admits(state, &cron, &mut firing)
         {
-            let changed = (cron.history.periods.kind != firing.kind).then(|| {
-                state.crons.change(&firing.cron, |cron| cron.history.periods.kind = firing.kind)
-            });
-            execute(state, events, &changed.flatten().unwrap_or(cron), &firing);
+            let cron = set_kind(state, &firing).unwrap_or(cron);
+            execute(state, events, &cron, &firing);
         }
     }
     Ok(Reply::Ok)
+}
+
+fn set_kind(state: &mut State, firing: &Firing) -> Option<Arc<Cron>> {
+    let has_outcomes = state.level.supports(Feature::PeriodOutcomes);
+    state.crons.change(&firing.cron, |cron| {
+        if has_outcomes {
+            cron.history.periods.set_kind(firing.kind, &firing.times);
+        } else {
+            cron.history.periods.kind = firing.kind;
+        }
+    })
 }
 
 fn execute(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firing) {
@@ -54,8 +67,9 @@ fn execute(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firing)
     } else {
         decide(state, events, cron, firing)
     };
-    let ends_period =
-        !is_excluded && !records.iter().all(is_covered) && !state.level.replays(OldRule::NoPeriods);
+    let ends_period = !is_excluded
+        && !records.iter().all(|it| leaves_time(cron, it))
+        && !state.level.replays(OldRule::NoPeriods);
     let period_end = firing.last().filter(|_| ends_period);
     events.extend(records.iter().map(|record| cron.ticked(*record)));
     for record in &records {
@@ -69,7 +83,9 @@ fn execute(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firing)
         expected::update_workers(state, &schedule.whole());
         expected::update_workers(state, &schedule);
     }
-    let has_holes = !state.level.replays(OldRule::NoHoles) && !cron.policy.everywhere;
+    let has_holes = !state.level.replays(OldRule::NoHoles)
+        && !cron.policy.everywhere
+        && !state.level.supports(Feature::PeriodOutcomes);
     let holes = if has_holes { holes_of(cron, firing, &records) } else { Vec::new() };
     state.crons.change(&firing.cron, |cron| {
         for hole in holes {
@@ -85,8 +101,31 @@ fn execute(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firing)
 }
 
 /// Checks whether a tick has left its time to the next one, because its date had a job.
-fn is_covered(record: &TickRecord) -> bool {
+fn leaves_time(cron: &Cron, record: &TickRecord) -> bool {
     record.fate == TickOutcome::skip(SkipReason::Covered)
+        && cron.history.periods.kind == Some(CronKind::Dates)
+}
+
+/// Records a hole for the time up to a processed tick that no job has taken, so that no period can vanish.
+fn pass(state: &mut State, firing: &Firing, record: &TickRecord, before: Option<Timestamp>) {
+    let time =
+        firing.time_of(record.last).filter(|_| state.level.supports(Feature::PeriodOutcomes));
+    let Some(mut time) = time else { return };
+    if record.count > 1 {
+        time.previous = firing.time_of(record.first).and_then(|first| first.previous);
+    }
+    let reason =
+        if let TickOutcome::Skipped(skip) = record.fate { Some(skip.reason) } else { None };
+    state.crons.change(&firing.cron, |cron| {
+        let has_date =
+            cron.history.periods.is_by_date && reason.is_none_or(|it| it == SkipReason::Covered);
+        if !has_date
+            && reason != Some(SkipReason::FiredEarly)
+            && cron.has_periods(reason == Some(SkipReason::Paused))
+        {
+            cron.history.periods.pass(time, before);
+        }
+    });
 }
 
 /// Returns the periods of the skipped ticks. A schedule that was paused before its first job has not begun yet.
@@ -100,7 +139,7 @@ fn holes_of(cron: &Cron, firing: &Firing, records: &[TickRecord]) -> Vec<TimeRan
     let start = periods.end.or_else(|| firing.time_of(firing.cursor)?.previous);
     let mut after = start.or(cron.last_tick).unwrap_or(cron.anchor);
     let mut holes = Vec::new();
-    for record in records.iter().filter(|record| !is_covered(record)) {
+    for record in records.iter().filter(|record| !leaves_time(cron, record)) {
         if matches!(record.fate, TickOutcome::Skipped(skip) if is_hole(skip.reason)) {
             holes.push(TimeRange { after, until: record.last });
         }
@@ -152,7 +191,9 @@ fn decide(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firing) 
         let is_skipped = cron.is_missed(last, now) && policy_for(cron, last) != Missed::All;
         let reason = if is_skipped { cron.why_missed(last) } else { SkipReason::TooMany };
         let fate = TickOutcome::skip(reason);
-        records.push(TickRecord { first: firing.cursor, last, count, at: now, fate, worker: None });
+        let record = TickRecord { first: firing.cursor, last, count, at: now, fate, worker: None };
+        pass(state, firing, &record, cron.history.periods.end);
+        records.push(record);
     }
     let missed = firing.ticks.partition_point(|tick| cron.is_missed(*tick, now));
     let is_last = missed == firing.ticks.len() && !firing.has_more;
@@ -181,7 +222,8 @@ fn decide(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firing) 
         for (worker, fate) in fates {
             let record =
                 TickRecord { first: tick.at, last: tick.at, count: 1, at: now, fate, worker };
-            before = if is_covered(&record) { before } else { Some(tick.at) };
+            pass(state, firing, &record, before);
+            before = if leaves_time(cron, &record) { before } else { Some(tick.at) };
             add(&mut records, record);
         }
     }
@@ -203,11 +245,7 @@ fn undone_before(
     at: Timestamp,
 ) -> Timestamp {
     let Some(cron) = state.crons.get(&firing.cron) else { return at };
-    let mut periods = Cow::Borrowed(&cron.history.periods);
-    for hole in holes_of(cron, firing, records) {
-        periods.to_mut().skip(hole);
-    }
-    let replaced = jobs_of(state, cron).into_iter().flatten();
+    let replaced = state.job_ids_of(cron).into_iter().flatten();
     let replaced = replaced
         .take(if cron.policy.overlap == Overlap::Replace {
             limits::REPLACED_PER_TICK_MAX
@@ -219,10 +257,19 @@ fn undone_before(
                 .jobs
                 .get(id)
                 .filter(|job| period::counts(state, job, at.plus(crate::record::Span::from_ms(1))))?
-                .period()?
-                .previous
+                .period()
         });
-    periods.undone_before(replaced.chain(state.unresolved_since(cron)).fold(at, Timestamp::min))
+    let mut periods = Cow::Borrowed(&cron.history.periods);
+    if state.level.supports(Feature::PeriodOutcomes) {
+        let replaced =
+            replaced.filter_map(|it| Some(TimeRange { after: it.previous?, until: it.at }));
+        return periods.undone_before(at, &replaced.collect::<Vec<_>>());
+    }
+    for hole in holes_of(cron, firing, records) {
+        periods.to_mut().skip(hole);
+    }
+    let starts = replaced.filter_map(|it| it.previous).chain(state.unresolved_since(cron));
+    periods.undone_before(starts.fold(at, Timestamp::min), &periods.holes.all)
 }
 
 /// Starts the period of a tick where the last one ended. The leader knows only the current schedule and calendars.
@@ -235,9 +282,12 @@ fn with_period(
     if state.level.replays(OldRule::NoPeriods) {
         return time;
     }
+    // The earlier ticks of this entry have changed the record.
+    let current =
+        state.crons.get(&cron.key()).filter(|_| state.level.supports(Feature::PeriodOutcomes));
     ScheduledTime {
         is_period: !cron.policy.everywhere,
-        ..cron.history.periods.continued(time, before)
+        ..current.map_or(cron, Arc::as_ref).history.periods.continued(time, before)
     }
 }
 
@@ -331,7 +381,7 @@ impl Allowance {
             (1, workflow::check::step_count(state, &cron.spec.action, 0).unwrap_or(0))
         };
         if cron.policy.overlap == Overlap::Replace && !state.level.replays(OldRule::NoBudget) {
-            let earlier: usize = jobs_of(state, cron).into_iter().map(BTreeSet::len).sum();
+            let earlier: usize = state.job_ids_of(cron).into_iter().map(BTreeSet::len).sum();
             jobs += earlier.min(targets * limits::REPLACED_PER_TICK_MAX);
         }
         let mut ticks = if jobs == 0 { usize::MAX } else { self.jobs.div_ceil(jobs) };

@@ -47,6 +47,11 @@ pub(super) fn review(state: &mut State, events: &mut Events, id: JobId) {
         if is_orphan && !state.level.replays(OldRule::ReleasedOrphans) {
             return ending::end(state, events, id, Status::Cancel);
         }
+        if let Some(ahead) = state.job_ahead_of(job) {
+            state.resize(id, |job| job.flow_mut().after = Some(After::end_of(ahead)));
+            state.flows.dependencies.insert((ahead, id));
+            return;
+        }
         return release(state, events, id);
     };
     let decisive =

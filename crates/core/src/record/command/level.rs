@@ -1,6 +1,6 @@
 //! The commands that need a feature level above the floor.
 
-use crate::record::{ActionOffer, Command, DeclaredChange, Feature, ValueRules};
+use crate::record::{ActionOffer, BackfillChange, Command, DeclaredChange, Feature, ValueRules};
 
 impl Command {
     /// Returns the newest feature that the cluster must support before this command may enter the log. Versions
@@ -11,6 +11,11 @@ impl Command {
         }
         if let Self::ReportWaits(_) = self {
             return Some(Feature::StoredWaits);
+        }
+        if let Self::Backfill(change) = self
+            && let BackfillChange::Dismiss { from, to, .. } = **change
+        {
+            return from.or(to).map(|_| Feature::PeriodOutcomes);
         }
         self.has_value_rules().then_some(Feature::LargeValues)
     }

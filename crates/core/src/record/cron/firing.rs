@@ -6,7 +6,8 @@ use crate::record::{Cron, CronKey, CronKind, Day, Generation, ScheduledTime, Tim
 /// The due ticks of one cron, as computed by the leader.
 ///
 /// A firing is valid only if it starts at the cron's next tick. So a duplicate is ignored, as is a firing for
-/// a cron that has since been replaced or paused. A firing without ticks moves the next tick of a cron with `shift`.
+/// a cron that has since been replaced or paused. A firing without ticks moves the next tick of a cron with `shift`,
+/// or only states its kind.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Firing {
     pub cron: CronKey,
@@ -23,7 +24,8 @@ pub struct Firing {
     pub next_run: Option<Timestamp>,
     /// The date of all these ticks in the cron's time zone. Set if the cron has calendars.
     pub day: Option<Day>,
-    /// The scheduled times for `ticks`, oldest first.
+    /// The scheduled times for `ticks` and for the ends of `passed`, oldest first. If dates are to identify the cron's
+    /// periods from now on, it also has the times in its record.
     pub times: Vec<ScheduledTime>,
     /// `None` for a cron with `everywhere`.
     pub kind: Option<CronKind>,
@@ -79,6 +81,13 @@ impl Firing {
             && self.next_run != cron.next_run
             && (cron.generation, cron.next_run) == (self.generation, Some(self.cursor))
             && self.next_run > cron.last_tick.max(Some(cron.anchor))
+    }
+
+    /// Checks whether the firing only states the kind of `cron`.
+    pub(crate) fn states_kind(&self, cron: &Cron) -> bool {
+        self.kind.is_some()
+            && self.last().is_none()
+            && (cron.generation, cron.next_run) == (self.generation, self.next_run)
     }
 
     /// Checks that the firing is still valid for `cron`, and that all its ticks are due.

@@ -1,46 +1,59 @@
-//! The record of the time that a cron's jobs have covered, with the latest outcome for each moment.
+//! The record of a cron's periods, each with its outcome, and the questions that it answers. `outcomes.rs` changes it.
 //!
-//! It holds periods and not ticks, so it stays true when the schedule moves. A moment that it does not have either never
-//! had a job, or was dropped to keep the record small. The leader looks those up in history.
+//! A period is identified by its time, or by its date if the cron has one job for each. So the record stays true when the
+//! schedule moves. A period that it does not have was never due, or is older than the record. The leader looks those up
+//! in history.
 
-use std::ops::RangeInclusive;
-
-use crate::record::{
-    CronKind, Day, Holes, Job, Rerun, ScheduledTime, Status, TimeRange, Timestamp, limits,
-};
+use crate::record::{CronKind, Day, Holes, Job, Rerun, ScheduledTime, Status, Timestamp};
 
 /// The periods of one cron.
 #[derive(Debug, Clone, PartialEq, Eq, Default, GetSize)]
 pub struct Periods {
-    /// At most [`limits::PERIODS_MAX`] periods that do not overlap, oldest first.
+    /// At most [`crate::limits::OUTCOMES_MAX`] periods that do not overlap, oldest first.
     pub all: Vec<TickPeriod>,
+    /// Whether dates identify the periods. Their times may then overlap.
+    pub is_by_date: bool,
     /// The last tick on a day that the calendars allowed, whether or not it ran. The next period starts here.
     pub end: Option<Timestamp>,
+    /// Empty from [`crate::Feature::PeriodOutcomes`] on.
     pub holes: Holes,
-    /// The kind of its last firing.
+    /// The kind that the leader stated last.
     pub kind: Option<CronKind>,
 }
 
-/// The time that one job covered, or several consecutive ones that succeeded or are unfinished.
+/// The period of one job, or consecutive ones that have succeeded, are unfinished or were skipped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, GetSize)]
 pub struct TickPeriod {
     /// The last millisecond before the period.
     pub after: Timestamp,
     /// Its last millisecond.
     pub until: Timestamp,
-    /// The scheduled date of its last job.
+    /// The date of its last tick.
     pub day: Day,
+    /// The number of dates up to `day` that it stands for, which include those without a tick. Zero if its time
+    /// identifies it.
+    pub days: u32,
     pub outcome: PeriodOutcome,
+    /// Whether it was skipped or canceled, and still needs a job.
+    pub is_hole: bool,
     /// Whether a job has failed for it and none has succeeded since. An unfinished or canceled repair does not clear it.
     pub has_failed: bool,
     /// Whether its unfinished job repeats a success, which stands if that job never starts.
     pub repeats_success: bool,
 }
 
-/// The outcome of the latest job for a period. A full record drops the earlier variants first, because repeating such a
-/// period does less harm.
+/// The time after `after`, up to and including `until`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, GetSize)]
+pub struct TimeRange {
+    pub after: Timestamp,
+    pub until: Timestamp,
+}
+
+/// The outcome of a period, in the order of the harm that repeating it would do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, GetSize)]
 pub enum PeriodOutcome {
+    /// No job is known for it.
+    Skipped,
     Canceled,
     Failed,
     Succeeded,
@@ -48,12 +61,25 @@ pub enum PeriodOutcome {
 }
 
 impl Periods {
-    /// Returns the recorded periods that overlap the period of a tick.
+    /// Returns the periods that have a job.
+    pub fn with_jobs(&self) -> impl DoubleEndedIterator<Item = &TickPeriod> {
+        self.all.iter().filter(|it| it.outcome != PeriodOutcome::Skipped)
+    }
+
+    /// Returns the periods with a job that have the date of a tick, or else overlap its time.
     pub fn within(&self, tick: ScheduledTime) -> impl Iterator<Item = &TickPeriod> {
-        let overlaps = move |period: &&TickPeriod| {
+        self.with_jobs().filter(move |period| {
+            if self.is_by_date {
+                return period.has_day(tick.day);
+            }
             period.after < tick.at && tick.previous.is_some_and(|after| after < period.until)
-        };
-        self.all.iter().filter(overlaps)
+        })
+    }
+
+    /// Returns the periods that were skipped or canceled and still need a job, oldest first.
+    pub fn open_holes(&self) -> impl DoubleEndedIterator<Item = TickPeriod> {
+        let old = |it: &TimeRange| TickPeriod::new(*it, Day::utc(it.until), PeriodOutcome::Skipped);
+        self.holes.all.iter().map(old).chain(self.all.iter().copied().filter(|it| it.is_hole))
     }
 
     /// Returns the first period that a backfill has to run for a tick. That is the tick's own, unless the schedule has
@@ -63,14 +89,14 @@ impl Periods {
             return self.within(tick).all(|period| rerun.repeats(period.outcome)).then_some(tick);
         };
         for period in self.within(tick) {
-            if after < period.after {
+            if after < period.after && !self.is_by_date {
                 return Some(ScheduledTime { previous: Some(after), at: period.after, ..tick });
             }
             if rerun.repeats(period.outcome) {
                 let (previous, at, day) = (Some(period.after), period.until, period.day);
                 return Some(ScheduledTime { at, day, previous, ..tick });
             }
-            after = period.until;
+            after = if self.is_by_date { tick.at } else { period.until };
         }
         (after < tick.at).then_some(ScheduledTime { previous: Some(after), ..tick })
     }
@@ -80,28 +106,27 @@ impl Periods {
         tick.previous.is_some() && self.next_to_run(tick, Rerun::Failed).is_none()
     }
 
-    /// Checks whether other jobs stand for the period of a finished job: they cover it, or a later one has failed for it.
+    /// Checks whether other jobs stand for the period of a finished job, so that its retry could repeat their work.
     pub fn is_taken(&self, time: ScheduledTime) -> bool {
-        let contains = |it: &TickPeriod| {
-            it.outcome == PeriodOutcome::Failed
-                && Some(it.after) <= time.previous
-                && time.at < it.until
-        };
-        self.covers(time) || self.all.iter().any(contains)
+        self.within(time).any(|it| {
+            let is_later = Some(it.after) <= time.previous && time.at < it.until;
+            !Rerun::Failed.repeats(it.outcome)
+                || it.outcome == PeriodOutcome::Failed && is_later && !self.is_by_date
+        })
     }
 
-    /// Checks whether the date identifies the work, and an earlier tick on this date has a job.
-    pub(crate) fn has_date(&self, tick: ScheduledTime) -> bool {
-        let has_it = |it: &TickPeriod| {
-            it.day == tick.day && it.until < tick.at && it.outcome != PeriodOutcome::Canceled
-        };
-        self.kind == Some(CronKind::Dates) && self.all.iter().any(has_it)
+    /// Checks whether a due tick has a job already. Time that a reset of log time has left in the future does not count.
+    pub(crate) fn has_job_for(&self, tick: ScheduledTime, now: Timestamp) -> bool {
+        self.within(tick).any(|it| {
+            it.outcome != PeriodOutcome::Canceled
+                && (self.is_by_date || (tick.at..=now).contains(&it.until))
+        })
     }
 
-    /// Returns the start of the undone time that ends at `at`: holes, and periods that have failed.
-    pub(crate) fn undone_before(&self, mut at: Timestamp) -> Timestamp {
+    /// Returns the start of the undone time that ends at `at`: holes, periods that have failed, and `others`.
+    pub(crate) fn undone_before(&self, mut at: Timestamp, others: &[TimeRange]) -> Timestamp {
         let failed = self.all.iter().filter(|it| Rerun::Failed.repeats(it.outcome));
-        let undone = failed.map(TickPeriod::range).chain(self.holes.all.iter().copied());
+        let undone = failed.map(TickPeriod::range).chain(others.iter().copied());
         while let Some(range) = undone.clone().find(|it| it.after < at && at <= it.until) {
             at = range.after;
         }
@@ -115,135 +140,44 @@ impl Periods {
         latest.has_failed.then_some(latest.until)
     }
 
-    /// Lets the period of a live tick start at the tick `before`, or after what a backfill has covered since then.
+    /// Lets the period of a live tick start at the tick `before`, or after what other jobs have covered since then.
     pub(crate) fn continued(
         &self,
         tick: ScheduledTime,
         before: Option<Timestamp>,
     ) -> ScheduledTime {
-        let covered = self.all.iter().map(|period| period.until).rfind(|until| *until < tick.at);
+        if self.all.iter().any(|it| it.has_day(tick.day)) {
+            return tick;
+        }
+        let ends = self.all.iter().filter(|it| !it.is_hole).map(|it| it.until);
+        let covered = ends.filter(|until| *until < tick.at).max();
         let previous = before.filter(|at| *at < tick.at).or(tick.previous);
         ScheduledTime { previous: previous.max(covered), ..tick }
-    }
-
-    /// Records a period in place of what it overlaps. If the record is full, those that end in `needed` are kept longest.
-    pub(crate) fn put(&mut self, mut new: TickPeriod, needed: Option<&RangeInclusive<Timestamp>>) {
-        new.has_failed |= new.outcome != PeriodOutcome::Succeeded
-            && self
-                .all
-                .iter()
-                .any(|it| it.has_failed && it.after < new.until && new.after < it.until);
-        let before = self.all.iter().map(|it| TickPeriod { until: it.until.min(new.after), ..*it });
-        let after = self.all.iter().map(|it| TickPeriod { after: it.after.max(new.until), ..*it });
-        let mut all: Vec<_> =
-            before.chain([new]).chain(after).filter(|it| it.after < it.until).collect();
-        all.dedup_by(|next, previous| previous.absorb(next));
-        self.keep(all, needed);
-    }
-
-    /// Like [`Self::put`], and also updates the holes. `has_started` is whether the period's job has done any work.
-    pub(crate) fn put_with_holes(
-        &mut self,
-        mut new: TickPeriod,
-        has_started: bool,
-        needed: Option<&RangeInclusive<Timestamp>>,
-    ) {
-        let is_done = self.all.iter().any(|it| {
-            (it.outcome == PeriodOutcome::Succeeded || it.repeats_success)
-                && it.after <= new.after
-                && new.until <= it.until
-        });
-        new.repeats_success = is_done && new.outcome == PeriodOutcome::Unfinished;
-        if is_done && !has_started && new.outcome == PeriodOutcome::Canceled {
-            (new.outcome, new.has_failed) = (PeriodOutcome::Succeeded, false);
-        }
-        if new.outcome == PeriodOutcome::Canceled {
-            self.holes.add(new.range());
-        } else {
-            self.holes.remove(new.range());
-        }
-        self.put(new, needed);
-    }
-
-    /// Records the time of skipped ticks as a hole, except where a job has covered it.
-    pub(crate) fn skip(&mut self, range: TimeRange) {
-        let mut after = range.after;
-        for period in self.all.iter().filter(|it| it.outcome != PeriodOutcome::Canceled) {
-            if after < period.until && period.after < range.until {
-                self.holes.add(TimeRange { after, until: period.after });
-                after = period.until;
-            }
-        }
-        self.holes.add(TimeRange { after, ..range });
-    }
-
-    /// Removes the holes in which a complete backfill has found nothing more to run, such as joined ones.
-    pub(crate) fn close_holes(&mut self, range: TimeRange) {
-        let is_open = |it: &TickPeriod| {
-            it.outcome == PeriodOutcome::Canceled
-                && it.after < range.until
-                && range.after < it.until
-        };
-        if !self.all.iter().any(is_open) {
-            self.holes.remove(range);
-        }
-    }
-
-    /// Removes a period, unless a later job has given it another outcome.
-    pub(crate) fn forget(&mut self, old: TickPeriod) {
-        let has_it = |it: &TickPeriod| {
-            it.outcome == old.outcome && it.after <= old.after && old.until <= it.until
-        };
-        let parts = self.all.iter().flat_map(|it| {
-            if has_it(it) && old.after < old.until {
-                vec![TickPeriod { until: old.after, ..*it }, TickPeriod { after: old.until, ..*it }]
-            } else {
-                vec![*it]
-            }
-        });
-        self.keep(parts.filter(|it| it.after < it.until).collect(), None);
-    }
-
-    fn keep(&mut self, mut all: Vec<TickPeriod>, needed: Option<&RangeInclusive<Timestamp>>) {
-        while all.len() > limits::PERIODS_MAX {
-            // The schedule's recovery depends on this period.
-            let latest = all.iter().rfind(|it| it.is_decided());
-            let worth = |it: &&TickPeriod| {
-                (it.outcome, needed.is_some_and(|range| range.contains(&it.until)), it.until)
-            };
-            let dropped = all.iter().filter(|it| Some(*it) != latest).min_by_key(worth).copied();
-            all.retain(|it| Some(*it) != dropped);
-        }
-        self.all = all;
-    }
-
-    /// Checks that the periods are in order and within their limit.
-    pub(crate) fn is_valid(&self) -> bool {
-        self.all.len() <= limits::PERIODS_MAX
-            && self.holes.is_valid()
-            && self.all.is_sorted_by(|previous, next| previous.until <= next.after)
     }
 }
 
 impl TickPeriod {
-    const fn range(&self) -> TimeRange {
+    pub const fn new(range: TimeRange, day: Day, outcome: PeriodOutcome) -> Self {
+        let TimeRange { after, until } = range;
+        let (is_hole, has_failed, repeats_success) = (false, false, false);
+        Self { after, until, day, days: 0, outcome, is_hole, has_failed, repeats_success }
+    }
+
+    pub const fn range(&self) -> TimeRange {
         TimeRange { after: self.after, until: self.until }
     }
 
-    fn is_decided(&self) -> bool {
-        self.has_failed || self.outcome == PeriodOutcome::Succeeded
+    /// Returns the last date before the period, if its dates identify it.
+    pub const fn day_before(&self) -> Day {
+        Day(self.day.0.saturating_sub_unsigned(self.days))
     }
 
-    /// Extends the period by the next one if possible. Failures stay apart, because each is repeated with its own date.
-    fn absorb(&mut self, next: &Self) -> bool {
-        let fits = self.until == next.after
-            && (self.outcome, self.has_failed) == (next.outcome, next.has_failed)
-            && self.repeats_success == next.repeats_success
-            && !Rerun::Failed.repeats(self.outcome);
-        if fits {
-            (self.until, self.day) = (next.until, next.day);
-        }
-        fits
+    pub(super) fn has_day(&self, day: Day) -> bool {
+        self.day_before() < day && day <= self.day
+    }
+
+    pub(crate) fn is_decided(&self) -> bool {
+        self.has_failed || self.outcome == PeriodOutcome::Succeeded
     }
 }
 
@@ -266,49 +200,10 @@ impl Rerun {
     /// Checks whether a backfill runs a period with this outcome again.
     pub fn repeats(self, outcome: PeriodOutcome) -> bool {
         match outcome {
-            PeriodOutcome::Canceled => true,
+            PeriodOutcome::Skipped | PeriodOutcome::Canceled => true,
             PeriodOutcome::Failed => self != Self::None,
             PeriodOutcome::Succeeded => self == Self::All,
             PeriodOutcome::Unfinished => false,
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn period(number: u64, outcome: PeriodOutcome) -> TickPeriod {
-        let [after, until] = [number, number + 1].map(Timestamp::from_ms);
-        TickPeriod {
-            after,
-            until,
-            day: Day(0),
-            outcome,
-            has_failed: outcome == PeriodOutcome::Failed,
-            repeats_success: false,
-        }
-    }
-
-    #[test]
-    fn failures_never_displace_successes() {
-        let mut periods = Periods::default();
-        for number in 0..2_000 {
-            let outcome =
-                if number < 1_000 { PeriodOutcome::Succeeded } else { PeriodOutcome::Failed };
-            periods.put(period(number, outcome), None);
-        }
-        let successes =
-            TickPeriod { after: Timestamp::ZERO, ..period(999, PeriodOutcome::Succeeded) };
-        assert_eq!((periods.all.len(), periods.all[0]), (limits::PERIODS_MAX, successes));
-    }
-
-    #[test]
-    fn a_full_record_keeps_what_a_backfill_needs() {
-        let (mut periods, needed) = (Periods::default(), Timestamp::ZERO..=Timestamp::from_ms(1));
-        for number in 0..200 {
-            periods.put(period(2 * number, PeriodOutcome::Succeeded), Some(&needed));
-        }
-        assert_eq!(periods.all[0], period(0, PeriodOutcome::Succeeded));
     }
 }

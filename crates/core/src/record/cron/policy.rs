@@ -101,6 +101,11 @@ impl CronPolicy {
         }
     }
 
+    /// Checks whether the cron promises that its jobs never run side by side.
+    pub(crate) const fn is_exclusive(&self) -> bool {
+        matches!(self.overlap, Overlap::Skip | Overlap::Wait)
+    }
+
     /// Returns the names of all calendars that the policy refers to.
     pub fn calendars(&self) -> impl Iterator<Item = &String> {
         self.except.iter().chain(&self.only)

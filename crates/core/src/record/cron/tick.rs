@@ -150,7 +150,7 @@ impl fmt::Display for Skip {
                 write!(f, "job {job} had not started, and stands for it")
             }
             (SkipReason::Merged, None) => f.write_str("an earlier job stands for it"),
-            (SkipReason::Covered, _) => f.write_str("its date already had a job"),
+            (SkipReason::Covered, _) => f.write_str("its date or period already had a job"),
             (SkipReason::Expired, _) => f.write_str("it did not start before it expired"),
             (SkipReason::NoWorker, _) => {
                 f.write_str("no worker offered the action and matched its `where`")

@@ -1,6 +1,10 @@
 //! The limits of a cron's periods, of date formats, and of reports about runs.
 
-/// The most periods that a cron records. Consecutive successes are one period, so only failures and gaps use them up.
+/// The most periods that a cron records, at 32 bytes each. Consecutive successes are one period, so only failures and
+/// holes use them up.
+pub const OUTCOMES_MAX: usize = 256;
+
+/// The same limit before [`crate::Feature::PeriodOutcomes`], without the holes.
 pub const PERIODS_MAX: usize = 64;
 
 /// The longest text between `{scheduled:` and `}`.

@@ -147,13 +147,14 @@ fn later_jobs_overtake_a_backfill() {
 }
 
 #[test]
-fn overlap_ignores_the_jobs_of_a_backfill() {
-    for overlap in [Overlap::Skip, Overlap::Replace] {
+fn a_backfill_never_makes_a_tick_skip() {
+    for (overlap, at_once) in [(Overlap::Skip, 2), (Overlap::Replace, 3)] {
         let policy = CronPolicy { overlap, ..CronPolicy::default() };
         let mut cluster = with_cron(NewCron { policy, ..cron() });
         cluster.start_backfill(2, 2);
         cluster.ok(Command::Fire(vec![cluster.next_tick()]));
-        assert_eq!(cluster.claim(10).len(), 3, "{overlap:?}");
+        assert_eq!(cluster.claim(10).len(), at_once, "{overlap:?}");
+        assert_eq!(cluster.state.jobs().len(), 3, "{overlap:?}");
     }
 }
 

@@ -5,24 +5,25 @@ use std::sync::Arc;
 use stint_consensus::{Error, blocking};
 use stint_core::limits::{BACKFILL_RUNNING_MAX, BACKFILL_TICKS_MAX};
 use stint_core::{
-    Backfill, BackfillChange, BackfillId, Command, Cron, CronKey, Day, JobId, JobSpec, Level,
-    NewBackfill, Rerun, RunOptions, ScheduledTime, State, TimeRange, Timestamp,
+    Backfill, BackfillChange, BackfillId, Command, Cron, CronKey, CronLink, Day, Job, JobId,
+    JobSpec, Level, NewBackfill, Parameters, Rerun, RunOptions, ScheduledTime, State, Status,
+    Timestamp,
 };
 use stint_proto::v0;
-use stint_schedule::{Timeline, day_of};
+use stint_schedule::{PastRange, Timeline, day_of};
 use uuid::Uuid;
 
-use super::{checked_key, holes, truncated_key};
+use super::{checked_key, truncated_key};
+use crate::api::idempotency::key_conflict;
 use crate::api::jobs::check_spec_size;
 use crate::api::patterns::Patterns;
-use crate::api::{Api, ApiError, Caller, JobView};
+use crate::api::{Api, ApiError, Caller, IdempotencyKey, JobView};
 use crate::limits::{BACKFILL_CHECKED_MAX, BACKFILL_TICKS_SHOWN};
 use crate::parse::{self, quoted};
 
 /// The past ticks between two days.
 struct Range {
-    after: Timestamp,
-    until: Timestamp,
+    past: PastRange,
     total: u64,
     /// The first ticks, at most [`BACKFILL_CHECKED_MAX`].
     first: Vec<ScheduledTime>,
@@ -31,7 +32,7 @@ struct Range {
 }
 
 impl Api {
-    /// Creates a job from a cron immediately.
+    /// Creates a job from a cron immediately. With an idempotency key, a repeat returns the first job.
     pub(crate) async fn run_cron(
         &self,
         caller: &Caller,
@@ -42,7 +43,10 @@ impl Api {
         let at = RunAt::parse(&request.at)?;
         let parameters = crate::api::encoded(request.parameters, request.encodings)?
             .filter(|all| !all.is_empty());
+        let id_key = IdempotencyKey::from_field(&request.idempotency_key)?;
         self.barrier().await?;
+        // The state remembers the jobs that finish after this, so the lookup below misses none.
+        let id_sequence = self.replica.with_state(State::sequence);
         let mut spec = JobSpec { parameters, ..JobSpec::of(&key.action) };
         let ((cron, timeline), now) = (self.timeline(&key)?, self.replica.now());
         let time = blocking(move || at.resolve(&timeline, now)).await;
@@ -53,10 +57,19 @@ impl Api {
         time.expand_parameters(Level::NEWEST, &mut spec, |_| true);
         check_spec_size("request", &spec)?;
         Patterns::default().check(&self.replica, &spec)?;
-        let options = Some(Box::new(RunOptions { time, parameters, submitter: None }));
-        let id_sequence = self.replica.with_state(State::sequence);
-        let job = JobId::from_bytes(Uuid::now_v7().into_bytes());
-        self.created(caller, Command::RunCron { cron: key, job, id_sequence, options }, job).await
+        let options =
+            Some(Box::new(RunOptions { time, parameters: parameters.clone(), submitter: None }));
+        let command = |job| Command::RunCron { cron: key, job, id_sequence, options };
+        let Some(id) = id_key.map(|key| key.job_of(&caller.key_owner())) else {
+            let id = JobId::from_bytes(Uuid::now_v7().into_bytes());
+            return self.created(caller, command(id), id).await;
+        };
+        let view = match self.replica.job(id).await.map_err(ApiError::from_read_error)? {
+            Some(job) => self.view(caller, job),
+            None => self.created(caller, command(id), id).await?,
+        };
+        let is_same = is_run_of(&view.job, &cron, &parameters, time, matches!(at, RunAt::Now));
+        is_same.then_some(view).ok_or_else(|| key_conflict(id))
     }
 
     /// Starts a backfill, or only reports what it would run. The response does not include the backfill yet.
@@ -78,27 +91,23 @@ impl Api {
             return Err(ApiError::InvalidParameters(reason.to_owned()));
         }
         let slot = self.acquire_page_slot(caller).await?;
+        let own = Arc::clone(&cron);
         if request.dismiss {
-            let range = blocking(move || holes::range_of(&timeline, from, to)).await;
-            let change = BackfillChange::Dismiss {
-                cron: key,
-                range: range.map_err(|_| Error::ShuttingDown)?,
-            };
+            let range = blocking(move || timeline.time_of_days(&own.history.periods, from, to));
+            let range = range.await.map_err(|_| Error::ShuttingDown)?;
+            let (from, to) = cron.history.periods.is_by_date.then_some((from, to)).unzip();
+            let change = BackfillChange::Dismiss { cron: key, range, from, to };
             if !request.dry_run {
                 self.execute(caller, Command::Backfill(Box::new(change))).await?;
             }
             return Ok((v0::StartBackfillResponse::default(), None));
         }
-        let (next_run, now) = (cron.next_run, self.replica.now());
-        let holes = request.holes.then(|| cron.history.periods.holes.clone());
-        let range = blocking(move || {
-            let within = holes.map(|it| holes::extent(&it, &timeline, from, to)).transpose()?;
-            Range::new(&timeline, from, to, within, next_run, now)
-        })
-        .await;
+        let now = self.replica.now();
+        let range =
+            blocking(move || Range::new(&timeline, &own, [from, to], request.holes, now)).await;
         let range = range.map_err(|_| Error::ShuttingDown)??;
         let warnings = self.backfill_warnings(&cron, &range, rerun).await?;
-        let Range { after, until, total, first, .. } = range;
+        let Range { past: PastRange { from, to, after, until }, total, first, .. } = range;
         let plan = v0::StartBackfillResponse { total, warnings, ..Default::default() };
         if request.dry_run {
             return Ok((self.check_ticks(plan, cron, first, rerun).await?, None));
@@ -212,6 +221,25 @@ impl Api {
     }
 }
 
+/// Checks whether a job is the manual run that a request asks for. `given` has the request's parameters.
+fn is_run_of(
+    job: &Job,
+    cron: &Cron,
+    given: &Parameters,
+    time: ScheduledTime,
+    is_now: bool,
+) -> bool {
+    let own = job.scheduled_time();
+    let has = |(name, value): (&str, &str)| {
+        job.spec.parameters.as_ref().and_then(|all| all.get(name)) == Some(&*own.expand(value))
+    };
+    job.extra().cron == Some(CronLink { id: cron.id, tick: None })
+        && job.status != Status::Deleted
+        && own.is_trial == time.is_trial
+        && (is_now || own.at == time.at)
+        && given.iter().all(has)
+}
+
 /// Returns the time in the cron's id, which is a version 7 UUID.
 pub(crate) fn created_at(cron: &Cron) -> Timestamp {
     let seconds =
@@ -220,48 +248,37 @@ pub(crate) fn created_at(cron: &Cron) -> Timestamp {
 }
 
 impl Range {
-    /// Lists the ticks on the days from `from` to `to`, or only those `within` a part of them, up to now and before
-    /// the cron's next tick.
+    /// Lists the past ticks on these days, or only those from their first hole to their last.
     fn new(
         timeline: &Timeline,
-        from: Day,
-        to: Day,
-        within: Option<TimeRange>,
-        next_run: Option<Timestamp>,
+        cron: &Cron,
+        [from, to]: [Day; 2],
+        only_holes: bool,
         now: Timestamp,
     ) -> Result<Self, ApiError> {
-        let [after, end] =
-            [from, Day(to.0 + 1)].map(|day| timeline.before(day).unwrap_or_default());
-        let (after, end) = within.map_or((after, end), |it| (it.after, it.until));
-        let decided =
-            next_run.map_or(now, |next| Timestamp::from_ms(next.as_ms().saturating_sub(1)));
-        let until = end.min(now).min(decided);
-        let mut total = 0_u64;
-        for _ in timeline.ticks(after, until) {
+        let invalid = ApiError::InvalidParameters;
+        let past = timeline.past_range(cron, [from, to], only_holes, now);
+        let past =
+            past.ok_or_else(|| invalid(format!("the schedule has no holes from {from} to {to}")))?;
+        let (mut total, mut first) = (0_u64, Vec::new());
+        for tick in timeline.past_ticks(&cron.history.periods, past) {
             total += 1;
+            first.extend((first.len() < BACKFILL_CHECKED_MAX).then_some(tick));
             if total > BACKFILL_TICKS_MAX {
-                return Err(ApiError::InvalidParameters(format!(
+                return Err(invalid(format!(
                     "the days from {from} to {to} have more than {BACKFILL_TICKS_MAX} ticks; backfill a shorter range"
                 )));
             }
         }
-        if total == 0 && within.is_some() {
-            return Err(ApiError::InvalidParameters(format!(
-                "the schedule has changed, and these holes now belong to a tick on {to} that has not fired; run this \
-                 again after that tick, or dismiss them"
-            )));
-        }
         if total == 0 {
-            return Err(ApiError::InvalidParameters(format!(
+            return Err(invalid(format!(
                 "the schedule has no past ticks from {from} to {to}; check its times and calendars, and that it was \
                  not paused since before these days"
             )));
         }
-        let first = timeline.times(after, until).take(BACKFILL_CHECKED_MAX).collect();
-        let undecided = timeline.ticks(until, end).next();
-        // The range is exactly the periods of its ticks, because a complete backfill closes the holes in it.
-        let [after, until] = [after, until].map(|at| timeline.latest(at).unwrap_or(at));
-        Ok(Self { after, until, total, first, undecided })
+        let [_, end] = timeline.bounds(from, to);
+        let undecided = timeline.ticks(past.until, end).next().filter(|_| !only_holes);
+        Ok(Self { past, total, first, undecided })
     }
 }
 
@@ -321,14 +338,11 @@ impl RunAt {
             Self::Now => now,
             Self::Time(at) => at,
             Self::Day(day) => {
-                let [after, until] =
-                    [day, Day(day.0 + 1)].map(|day| timeline.before(day).unwrap_or_default());
+                let [after, until] = timeline.bounds(day, day);
                 let start = Timestamp::from_ms(after.as_ms() + 1);
                 timeline.ticks(after, until).next().unwrap_or(start)
             }
         };
-        let time = timeline.time_of(at, None);
-        let is_tick = time.previous.and_then(|previous| timeline.next_after(previous)) == Some(at);
-        ScheduledTime { is_period: is_tick && at < now, ..time }
+        timeline.time_of_run(at, now)
     }
 }

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use stint_consensus::Error;
 use stint_core::{
     ActionConfig, ActionName, ActionOffer, BUILT_IN_ACTIONS, COMPACTION_ACTION, Calendar, Cron,
-    CronId, CronKey, DeclaredAction, DeclaredRule, Parameters, Rule, RuleKey, SENDER_PREFIX,
-    SetName, State, Step, StepKind, Timestamp, Token, Worker,
+    CronId, CronKey, CronKinds, DeclaredAction, DeclaredRule, Parameters, Rule, RuleKey,
+    SENDER_PREFIX, SetName, State, Step, StepKind, Timestamp, Token, Worker,
 };
 use stint_declare::{Action, File, Problem, Schedule, Sender, Subject};
-use stint_schedule::date_of;
+use stint_schedule::{Replaced, date_of};
 
 use super::Prune;
 use crate::api::ApiError;
@@ -24,6 +24,8 @@ pub(super) struct CurrentDeclarations {
     pub(super) now: Timestamp,
     actions: Vec<Arc<DeclaredAction>>,
     crons: Vec<Arc<Cron>>,
+    /// The crons with what a change of their schedule has to know.
+    pub(super) replaced: BTreeMap<CronId, Replaced>,
     configs: Vec<Arc<ActionConfig>>,
     calendars: Vec<Arc<Calendar>>,
     rules: Vec<Arc<DeclaredRule>>,
@@ -50,11 +52,13 @@ impl CurrentDeclarations {
         let (senders, actions) = declared.partition(|one| one.name.starts_with(SENDER_PREFIX));
         let unfinished = state.unfinished_jobs();
         let unfinished = unfinished.map(|(action, cron, jobs)| ((action.into(), cron), jobs));
+        let kinds = CronKinds::new(state);
         Self {
             revision: state.revision(),
             now: state.now(),
             actions,
             crons: state.crons().cloned().collect(),
+            replaced: state.crons().map(|it| (it.id, Replaced::new(state, &kinds, it))).collect(),
             configs: state.action_configs().cloned().collect(),
             calendars: state.calendars().cloned().collect(),
             rules: state.rules().cloned().collect(),

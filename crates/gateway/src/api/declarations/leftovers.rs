@@ -108,7 +108,7 @@ pub(super) fn forgotten(
         .filter(|it| wanted.schedule(&it.action, it.name.as_deref()).is_none());
     let pruned = pruned.filter_map(|it| Some((subject(it), current.cron(&it.key())?)));
     let paused = pruned.clone().filter(|(_, cron)| cron.is_paused());
-    let recorded = pruned.filter(|(_, cron)| !cron.history.periods.all.is_empty());
+    let recorded = pruned.filter(|(_, cron)| cron.history.periods.with_jobs().next().is_some());
     let all = [
         listed(paused.map(|(name, _)| name)).map(|all| format!("the prune forgets the pause of: {all}")),
         listed(recorded.map(|(name, _)| name)).map(|all| {

@@ -1,8 +1,9 @@
 //! Plans the schedules with `manual = true`. They belong to no set, so no file removes them.
 
-use stint_core::{NewCron, State, Timestamp};
+use stint_core::{CronKinds, NewCron, State, Timestamp};
 use stint_declare::{File, Schedule, Subject, differences};
 use stint_proto::v0;
+use stint_schedule::Replaced;
 
 use super::current::schedule;
 use super::ownership::Request;
@@ -17,6 +18,7 @@ pub(super) fn changes(
 ) -> Result<Vec<(v0::Difference, NewCron)>, ApiError> {
     let all = std::iter::once(file).chain(&file.sets).flat_map(|file| &file.manual);
     let (mut changes, mut first_runs) = (Vec::new(), FirstRuns::new());
+    let kinds = CronKinds::new(state);
     for manual in all {
         if !view.has_action(state, &manual.action) {
             let action = &manual.action;
@@ -32,7 +34,8 @@ pub(super) fn changes(
         if let Some(difference) =
             found.iter().find(|it| matches!(it.subject, Subject::Schedule { .. }))
         {
-            let cron = new_cron(manual, previous, now.max(state.now()), &mut first_runs)?;
+            let replaced = state.cron(&manual.key()).map(|it| Replaced::new(state, &kinds, it));
+            let cron = new_cron(manual, replaced.as_ref(), now.max(state.now()), &mut first_runs)?;
             changes.push((describe(difference, None), cron));
         }
     }

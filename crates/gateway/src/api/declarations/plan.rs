@@ -296,7 +296,8 @@ fn change(
                     DeclaredChange::DeleteCron { cron: key, undecided }
                 }
                 Some(schedule) => {
-                    let new = new_cron(schedule, previous.map(|cron| &**cron), anchor, first_runs)?;
+                    let previous = previous.and_then(|cron| current.replaced.get(&cron.id));
+                    let new = new_cron(schedule, previous, anchor, first_runs)?;
                     DeclaredChange::PutCron(Box::new(new))
                 }
             }
@@ -304,37 +305,36 @@ fn change(
     }))
 }
 
-/// A cache of first runs by schedule, time zone and dates. Thousands of crons usually share a few schedules.
+/// A cache of anchors and first runs by schedule, time zone and dates. Thousands of crons usually share a few schedules.
 pub(super) type FirstRuns =
-    BTreeMap<(String, Option<String>, [Option<String>; 3]), Result<Timestamp, ScheduleError>>;
+    BTreeMap<(String, Option<String>, [Option<String>; 3]), Result<[Timestamp; 2], ScheduleError>>;
 
 pub(super) fn new_cron(
     wanted: &Schedule,
-    previous: Option<&Cron>,
-    anchor: Timestamp,
+    previous: Option<&stint_schedule::Replaced>,
+    now: Timestamp,
     first_runs: &mut FirstRuns,
 ) -> Result<NewCron, ApiError> {
     let zone = wanted.time_zone.as_deref();
-    let parse = || stint_schedule::Schedule::parse(&wanted.schedule, zone)?.within(&wanted.policy);
+    let previous = previous.filter(|it| {
+        it.cron.schedule != wanted.schedule
+            || it.cron.time_zone.as_deref() != zone
+            || it.cron.policy.dates() != wanted.policy.dates()
+    });
+    let mut undecided = previous.and_then(|it| undecided(&it.cron, now));
+    let mut start = || {
+        let schedule =
+            stint_schedule::Schedule::parse(&wanted.schedule, zone)?.within(&wanted.policy)?;
+        let anchor = schedule.anchor_after(previous, undecided.as_mut(), now);
+        Ok([anchor, schedule.first_run(anchor)?])
+    };
     let dates = wanted.policy.dates().map(|text| text.map(str::to_owned));
-    let first = first_runs
-        .entry((wanted.schedule.clone(), wanted.time_zone.clone(), dates))
-        .or_insert_with(|| parse()?.first_run(anchor));
-    let mut next_run = *first.as_ref().map_err(|error| {
+    let key = (wanted.schedule.clone(), wanted.time_zone.clone(), dates);
+    let first =
+        if previous.is_some() { &start() } else { &*first_runs.entry(key).or_insert_with(start) };
+    let [anchor, next_run] = *first.as_ref().map_err(|error| {
         ApiError::InvalidParameters(format!("actions.{}.schedules: {error}", wanted.action))
     })?;
-    let is_other = |cron: &&Cron| {
-        cron.schedule != wanted.schedule
-            || cron.time_zone.as_deref() != zone
-            || cron.policy.dates() != wanted.policy.dates()
-    };
-    let undecided = previous.filter(is_other).and_then(|cron| undecided(cron, anchor));
-    let mut anchor = anchor;
-    if previous.as_ref().is_some_and(is_other) {
-        let schedule = parse()?;
-        anchor = schedule.anchor_after(previous, anchor);
-        next_run = schedule.first_run(anchor)?;
-    }
     let parameters = Some(wanted.parameters.clone()).filter(|parameters| !parameters.is_empty());
     let (spec, retries) = wanted.options.clone().into_spec(wanted.action.clone(), parameters);
     Ok(NewCron {

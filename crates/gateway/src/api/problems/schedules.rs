@@ -31,7 +31,8 @@ pub(super) fn paused<'a>(search: &'a Search<'_>) -> Vec<Problem<'a>> {
 pub(super) fn holes<'a>(search: &'a Search<'_>) -> Vec<Problem<'a>> {
     let all = needing_attention(search.state, search.crons()).into_iter().map(|cron| {
         Problem::new(About::Work(Subject::Schedule(cron.key())), move || {
-            let count = cron.history.periods.holes.all.len();
+            let holes: Vec<_> = cron.history.periods.open_holes().collect();
+            let count = holes.chunk_by(|one, next| one.until >= next.after).count();
             let message = format!("has {} that no job has covered", counted(count, "hole"));
             let item = for_subject(search.state, &Subject::Schedule(cron.key()), &message);
             AttentionItem { count: number(count), ..item }

@@ -156,10 +156,10 @@ fn latest_periods(
 impl TickCursor {
     /// Returns the period that ends at `at` with its run, which it removes from `runs`, and moves to the one before.
     fn step(&mut self, at: Timestamp, runs: &mut RunsByTime) -> Option<RunPeriod> {
-        let all = &self.cron.history.periods.all;
-        let recorded = all.iter().find(|it| it.after < at && at <= it.until);
+        let all = || self.cron.history.periods.with_jobs();
+        let recorded = all().find(|it| it.after < at && at <= it.until);
         let earlier_run = runs.range(..at).rfind(|(_, run)| is_for_tick(run)).map(|(at, _)| *at);
-        let earlier = all.iter().map(|it| it.until).rfind(|until| *until < at).max(earlier_run);
+        let earlier = all().map(|it| it.until).filter(|until| *until < at).max().max(earlier_run);
         let mut period = match (runs.remove(&at), recorded) {
             (Some(run), _) => RunPeriod::of_run(run),
             (None, Some(recorded)) => {
@@ -221,7 +221,7 @@ fn is_for_tick(run: &Job) -> bool {
 
 /// Returns the latest tick that has a recorded period or was skipped.
 fn latest_tick(cron: &Cron) -> Option<Timestamp> {
-    let recorded = cron.history.periods.all.last().map(|period| period.until);
+    let recorded = cron.history.periods.with_jobs().map(|period| period.until).max();
     skips(cron).map(|(record, _)| record.last).max().max(recorded)
 }
 

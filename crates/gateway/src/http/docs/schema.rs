@@ -115,7 +115,7 @@ impl<'a> Definitions<'a> {
                 let is_optional = field.proto3_optional();
                 let is_present =
                     !rule.omit_empty && (!is_optional || MAPS.contains(&type_of(field)));
-                (is_present, is_present && is_optional)
+                (is_present || rule.required, is_present && is_optional)
             } else {
                 (rule.required, !rule.required)
             };

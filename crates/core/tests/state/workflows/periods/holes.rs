@@ -1,6 +1,6 @@
 //! The holes that skipped, expired and canceled ticks leave.
 
-use stint_core::{Command, CronPolicy, Overlap, Rerun, SkipReason, Status, Timeout, When};
+use stint_core::{Command, CronPolicy, Overlap, Rerun, SkipReason, Status, Timeout, When, limits};
 
 use crate::workflows::cluster::{Cluster, FLOW, put_retried, put_workflow, step, when};
 
@@ -8,13 +8,8 @@ const CREATED_MS: u64 = 1_000_000;
 
 fn holes(cluster: &Cluster) -> Vec<[u64; 2]> {
     let cron = cluster.cron();
-    cron.history
-        .periods
-        .holes
-        .all
-        .iter()
-        .map(|it| [it.after, it.until].map(|at| at.as_ms() - CREATED_MS))
-        .collect()
+    let holes = cron.history.periods.open_holes();
+    holes.map(|it| [it.after, it.until].map(|at| at.as_ms() - CREATED_MS)).collect()
 }
 
 fn expiring() -> CronPolicy {
@@ -44,7 +39,7 @@ fn a_run_expires_if_no_step_has_started() {
     let run = cluster.pass(2_000)[1];
     cluster.wait(500);
     assert_eq!(cluster.job(run).status, Status::Cancel);
-    assert_eq!(holes(&cluster), [[0, 2_000]]);
+    assert_eq!(holes(&cluster), [[0, 1_000], [1_000, 2_000]]);
     let counts = cluster.cron().history.counts.clone();
     assert_eq!((counts.fired, counts.skipped), (0, [(SkipReason::Expired, 2)].into()));
 }
@@ -85,4 +80,24 @@ fn a_success_outlasts_a_repeat_that_never_started() {
     let job = cluster.state.jobs().next().unwrap().id;
     cluster.ok(Command::Cancel { job });
     assert!(cluster.cron().history.periods.covers(tick) && holes(&cluster).is_empty());
+}
+
+#[test]
+fn a_full_record_loses_no_hole() {
+    let mut cluster = Cluster::new();
+    cluster.is_checked = false;
+    cluster.declare(vec![put_retried(FLOW, 0)]);
+    cluster.move_schedule(0);
+    let mut canceled = Vec::new();
+    for _ in 0..limits::OUTCOMES_MAX {
+        let jobs = cluster.pass(2_000);
+        cluster.ok(Command::Cancel { job: jobs[0] });
+        canceled.push(cluster.now_ms - 1_000 - CREATED_MS);
+        cluster.claim();
+        cluster.exit(jobs[1], 0, "");
+    }
+    let holes = holes(&cluster);
+    assert_eq!(cluster.cron().history.periods.all.len(), limits::OUTCOMES_MAX);
+    assert!(canceled.iter().all(|at| holes.iter().any(|[after, until]| after < at && at <= until)));
+    assert!(holes[1..].iter().all(|[after, until]| until - after == 1_000), "{holes:?}");
 }

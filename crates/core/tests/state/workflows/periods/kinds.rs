@@ -89,7 +89,7 @@ fn the_latest_job_covers_missed_waiting_and_failed_time() {
 }
 
 #[test]
-fn a_failure_behind_a_success_is_left_to_the_next_tick() {
+fn a_failure_behind_a_success_stays_unresolved() {
     let mut cluster = Cluster::with_script(Overlap::Auto);
     let slow = cluster.pass_as(LATEST, 1_000)[0];
     cluster.claim();
@@ -99,7 +99,19 @@ fn a_failure_behind_a_success_is_left_to_the_next_tick() {
     cluster.exit(next, 0, "");
     assert_eq!(cluster.unresolved(), 1);
     cluster.pass_as(LATEST, 1_000);
-    assert_eq!((cluster.round(0), cluster.unresolved()), (vec![(0, 3)], 0));
+    assert_eq!((cluster.round(0), cluster.unresolved()), (vec![(2, 3)], 1));
+    assert_eq!(cluster.retry_once(slow), Ok(()));
+    assert_eq!((cluster.round(0), cluster.unresolved()), (vec![(0, 1)], 0));
+}
+
+#[test]
+fn a_waiting_job_takes_over_the_failure_before_it() {
+    let mut cluster = Cluster::with_script(Overlap::Wait);
+    let slow = cluster.pass_as(LATEST, 1_000)[0];
+    cluster.claim();
+    cluster.pass_as(LATEST, 1_000);
+    cluster.exit(slow, 1, "");
+    assert_eq!((cluster.round(0), cluster.unresolved()), (vec![(0, 2)], 0));
 }
 
 #[test]
@@ -152,7 +164,7 @@ fn a_moved_tick_does_not_repeat_its_date() {
     assert_eq!(cluster.round(0), []);
     let history = &cluster.cron().history;
     assert_eq!(
-        (history.counts.skipped[&SkipReason::Covered], history.periods.holes.all.len()),
+        (history.counts.skipped[&SkipReason::Covered], history.periods.open_holes().count()),
         (1, 0)
     );
 }

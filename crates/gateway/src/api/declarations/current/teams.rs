@@ -184,6 +184,7 @@ impl CurrentDeclarations {
             rules: view.rules(state).cloned().collect(),
             senders,
             workers: Vec::new(),
+            replaced: BTreeMap::new(),
             unfinished: BTreeMap::new(),
             removed: Removed::default(),
             tokens: Vec::new(),

@@ -2148,7 +2148,7 @@ export type FieldRule = Message<"stint.v0.FieldRule"> & {
   omitEmpty: boolean;
 
   /**
-   * A request must have the field.
+   * A request must have the field. A JSON response always has it.
    *
    * @generated from field: bool required = 2;
    */

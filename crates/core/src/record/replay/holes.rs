@@ -1,15 +1,6 @@
-//! The time that a cron should have covered, but for which its tick was skipped or its job was canceled.
-//!
-//! The gaps between the recorded periods cannot serve for this, because that record also drops periods.
+//! The separate list of a cron's holes before [`crate::Feature::PeriodOutcomes`], which moves them into its periods.
 
-use crate::record::{Timestamp, limits};
-
-/// The time after `after`, up to and including `until`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, GetSize)]
-pub struct TimeRange {
-    pub after: Timestamp,
-    pub until: Timestamp,
-}
+use crate::record::{TimeRange, limits};
 
 /// The holes of one cron.
 #[derive(Debug, Clone, PartialEq, Eq, Default, GetSize)]
@@ -64,6 +55,7 @@ impl Holes {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::record::Timestamp;
 
     fn range(after: u64, until: u64) -> TimeRange {
         TimeRange { after: Timestamp::from_ms(after), until: Timestamp::from_ms(until) }
