@@ -115,6 +115,8 @@ func withKey(request proto.Message) (proto.Message, string) {
 		return request, ""
 	} else if key := request.ProtoReflect().Get(field).String(); key != "" {
 		return request, key
+	} else if request.ProtoReflect().Descriptor().Name() == "RunCronRequest" {
+		return request, "" // Version 0.4.0 ignores this key, so a generated one would not make a repeat safe.
 	}
 	var random [16]byte
 	if _, err := rand.Read(random[:]); err != nil {

@@ -204,7 +204,8 @@ function withKey<I extends DescMessage>(schema: I, init: MessageInitShape<I>): M
   const { signal: _, ...fields }: CallOptions & object = init;
   checkMessage(schema, fields, "request");
   const request = clone(schema, create(schema, init)) as MessageShape<I> & CommonFields;
-  if (request.idempotencyKey === "") request.idempotencyKey = randomUUID();
+  // Version 0.4.0 ignores the key of a schedule's run, so a generated one would not make a repeat safe.
+  if (request.idempotencyKey === "" && schema.name !== "RunCronRequest") request.idempotencyKey = randomUUID();
   return request;
 }
 

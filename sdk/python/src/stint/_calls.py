@@ -65,13 +65,14 @@ class Calls:
         self._follow_defaults()
         self._check_submissions(request)
         request = retry.with_key(request)
-        body, is_safe = method.encode(request), method.is_idempotent or method.is_keyed
+        is_keyed = method.is_keyed and bool(getattr(request, "idempotency_key", ""))
+        body, is_safe = method.encode(request), method.is_idempotent or is_keyed
         attempt_timeout = (
             limits.DECLARE_TIMEOUT if method.path.startswith("/stint.v0.Declarations/") else limits.ATTEMPT_TIMEOUT
         )
         failover = self._start_failover(timeout, is_write=not method.is_read)
         # A late copy of any other write could undo a later call.
-        may_copy = method.is_read or method.is_keyed
+        may_copy = method.is_read or is_keyed
         held = retry.held_seconds(request) if may_copy else None
         may_have_applied = False
         while True:

@@ -22,6 +22,8 @@ def key_of(request: Message) -> str:
 def with_key(request: Request) -> Request:
     """Returns a copy of the request, with a generated idempotency key if it supports one and has none."""
     request = copy.deepcopy(request)
-    if hasattr(request, "idempotency_key") and not request.idempotency_key:
+    # Version 0.4.0 ignores the key of a schedule's run, so a generated one would not make a repeat safe.
+    is_supported = type(request).__name__ != "RunCronRequest"
+    if is_supported and hasattr(request, "idempotency_key") and not request.idempotency_key:
         request.idempotency_key = str(uuid.uuid4())
     return request
