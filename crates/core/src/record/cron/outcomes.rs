@@ -128,8 +128,9 @@ impl Periods {
         };
         let mut all: Vec<TickPeriod> = Vec::new();
         for period in &self.all {
-            // The first part of a divided summary may have kept the date of the whole.
-            let is_part = self.with_jobs().any(|it| it.until > period.until && it.day < period.day);
+            // The first part of a divided summary may have kept the date of the whole. A job for less than a date has its own.
+            let is_part = day_at(period.after) < day_at(period.until)
+                && self.with_jobs().any(|it| it.until > period.until && it.day <= period.day);
             let day = if period.outcome == Skipped || is_part {
                 day_at(period.until)
             } else {
