@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use crate::record::{ActionName, Hold, Job, JobId, MaintenanceId, Overlap};
+use crate::record::{ActionName, Hold, Job, JobId, MaintenanceId};
 use crate::state::State;
 use crate::state::maps::{decrement, move_entry};
 
@@ -163,7 +163,10 @@ impl State {
     /// Returns a job with which a held job must not run: one that has a slot that its workflow run needs back, or one
     /// of its schedule.
     pub(crate) fn rival_of(&self, job: &Job) -> Option<JobId> {
-        self.rival_for_slot(job).or_else(|| self.rival_in_schedule(job))
+        let is_active = |job: &Job| job.hold().is_none() && !job.is_blocked();
+        // The line is checked again before a blocked job is released.
+        let ahead = || (!job.is_blocked()).then(|| self.job_ahead_among(job, is_active))?;
+        self.rival_for_slot(job).or_else(ahead)
     }
 
     fn rival_for_slot(&self, run: &Job) -> Option<JobId> {
@@ -186,26 +189,5 @@ impl State {
             holders.by_ref().filter(|it| it.spec.action == *action && key(it) == key(run)).nth(last)
         });
         Some(rival?.id)
-    }
-
-    /// A blocked job waits for its predecessor first, because a rival may appear until then.
-    fn rival_in_schedule(&self, job: &Job) -> Option<JobId> {
-        let cron = self.cron_of(job).filter(|_| job.step().is_none())?;
-        let is_exclusive =
-            |job: &Job| (!job.is_backfill() || cron.policy.is_exclusive()) && !job.is_trial();
-        if !is_exclusive(job) || matches!(cron.policy.overlap, Overlap::Allow | Overlap::Auto) {
-            return None;
-        }
-        if job.is_blocked() {
-            return job.after()?.unfinished().next();
-        }
-        let all = self.index.of_cron(&job.spec.action, cron.id)?;
-        let is_rival = |other: &&Arc<Job>| {
-            other.hold().is_none()
-                && !other.is_blocked()
-                && is_exclusive(other)
-                && (!cron.policy.everywhere || other.policy.pinned_to() == job.policy.pinned_to())
-        };
-        Some(all.iter().filter_map(|id| self.jobs.get(id)).find(is_rival)?.id)
     }
 }

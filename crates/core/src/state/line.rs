@@ -15,6 +15,15 @@ use crate::state::State;
 impl State {
     /// Returns the job of its cron that a job has to wait for before it is released.
     pub(crate) fn job_ahead_of(&self, job: &Job) -> Option<JobId> {
+        self.job_ahead_among(job, |other| !other.is_blocked() || other.sequence < job.sequence)
+    }
+
+    /// Like [`Self::job_ahead_of`], among the jobs that pass `counts`.
+    pub(super) fn job_ahead_among(
+        &self,
+        job: &Job,
+        counts: impl Fn(&Job) -> bool,
+    ) -> Option<JobId> {
         let cron = self.cron_of(job).filter(|_| self.level.supports(Feature::PeriodOutcomes))?;
         let time = job.scheduled_time();
         let is_ordered = cron.history.periods.kind.is_some_and(|kind| kind != CronKind::Latest);
@@ -32,7 +41,7 @@ impl State {
         };
         let line = self.line_of(cron, job.policy.pinned_to()).filter(|other| {
             other.id != job.id
-                && (!other.is_blocked() || other.sequence < job.sequence)
+                && counts(other)
                 && self.may_delay(other, if time.is_backfill { self.now } else { time.at })
                 && is_ahead(other)
         });

@@ -272,12 +272,7 @@ impl State {
             }
         }
         parts.jobs.into_iter().try_for_each(|job| state.restore_job(job))?;
-        for (child, parent) in
-            state.jobs.values().filter_map(|job| Some((job.id, job.extra().parent?)))
-        {
-            state.family.insert(state.root_of(child), parent, child);
-        }
-        state.holds = Holds::of(state.jobs.values());
+        state.link_jobs();
         state.family.numbers = ChildNumbers::from_parts(parts.numbered_children);
         parts.healths.into_iter().for_each(|health| state.healths.put(health));
         parts.loans.into_iter().for_each(|loan| state.loans.put(loan));
@@ -290,6 +285,16 @@ impl State {
         state.index_invited_workers();
         state.restore_consequences(parts.consequences);
         Ok(state)
+    }
+
+    /// Builds the indexes that depend on several jobs.
+    fn link_jobs(&mut self) {
+        for (child, parent) in
+            self.jobs.values().filter_map(|job| Some((job.id, job.extra().parent?)))
+        {
+            self.family.insert(self.root_of(child), parent, child);
+        }
+        self.holds = Holds::of(self.jobs.values());
     }
 
     /// Adds a job from a checkpoint to the state and to the indexes that depend on that job alone.

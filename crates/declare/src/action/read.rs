@@ -181,7 +181,7 @@ fn check_values(errors: &mut Errors, raw: &Raw) {
     errors.check_range("code_version", version, 1..=limits::CODE_VERSION_MAX);
     match (&raw.code_reads_from, version) {
         (Some(from), None) => {
-            errors.report(from, "code_reads_from", "this key requires `code_version`")
+            errors.report(from, "code_reads_from", "this key requires `code_version`");
         }
         (from, _) => errors.check_range(
             "code_reads_from",

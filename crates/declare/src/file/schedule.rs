@@ -100,19 +100,7 @@ pub(super) fn schedule(
     if let Some(time) = raw.expires.as_ref().filter(|time| time.get_ref().0.span().as_ms() == 0) {
         errors.report(time, "expires", "must be longer than zero, or no job could start");
     }
-    let has_alerts = raw.late.is_some()
-        || raw.slow.is_some()
-        || raw.expect_every.is_some()
-        || raw.notify.is_some();
-    if let Some(manual) =
-        raw.manual.as_ref().filter(|it| *it.get_ref() && (has_alerts || raw.renamed_from.is_some()))
-    {
-        errors.report(
-            manual,
-            "manual",
-            "only a schedule in a set can have alarms, `notify` or `renamed_from`",
-        );
-    }
+    check_manual(&mut errors, &raw);
     check_capacity(&mut errors, raw.capacity.as_ref());
     let Some((schedule, time_zone)) = schedule.ok().filter(|_| errors.all.is_empty()) else {
         return Err(errors.all);
@@ -146,6 +134,19 @@ pub(super) fn schedule(
         return Err(errors.all);
     }
     Ok((schedule, alerts.read(Alerts::default())))
+}
+
+/// Refuses the keys that a schedule without a set cannot keep.
+fn check_manual(errors: &mut Errors, raw: &Raw) {
+    let needs_set = raw.late.is_some()
+        || raw.slow.is_some()
+        || raw.expect_every.is_some()
+        || raw.notify.is_some()
+        || raw.renamed_from.is_some();
+    if let Some(manual) = raw.manual.as_ref().filter(|it| *it.get_ref() && needs_set) {
+        let problem = "only a schedule in a set can have alarms, `notify` or `renamed_from`";
+        errors.report(manual, "manual", problem);
+    }
 }
 
 /// A schedule expression and its time zone.

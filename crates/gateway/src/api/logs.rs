@@ -128,7 +128,9 @@ impl LogReader {
         loop {
             let mut page = self.read().await?;
             if !page.is_empty() {
-                page.iter_mut().for_each(|(number, ..)| *number += self.earlier_lines);
+                for (number, ..) in &mut page {
+                    *number += self.earlier_lines;
+                }
                 return Ok(Some(page));
             }
             if self.at >= self.end || self.is_final && !Box::pin(self.open_retry()).await? {

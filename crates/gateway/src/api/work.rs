@@ -93,7 +93,7 @@ impl Api {
             let found = self.replica.applied_job(job.retry_from).await;
             match found.map_err(ApiError::from_read_error)? {
                 Some(it) if it.is_continued_by(&job) && self.may_read(caller, it.id).await? => {
-                    job = it
+                    job = it;
                 }
                 Some(_) | None => break,
             }

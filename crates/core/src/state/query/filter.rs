@@ -9,6 +9,7 @@ use crate::record::{
 
 /// The conditions that a listed job must meet. `None` matches any job.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "the conditions are independent")]
 pub struct Filter {
     /// Only jobs of this action.
     pub action: Option<ActionName>,

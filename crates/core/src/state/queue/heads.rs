@@ -60,7 +60,9 @@ impl<'a> Heads<'a> {
         } else if worker.declared.is_none() && worker.actions.len() < queued.len() {
             worker.actions.keys().for_each(|action| heads.open(action, None));
         } else if !ready.is_built {
-            queued.iter().for_each(|action| heads.open(action, None));
+            for action in queued {
+                heads.open(action, None);
+            }
         } else {
             ready.stale.union(&ready.wide).for_each(|action| heads.open(action, None));
             for pin in [None, Some(worker.id)] {

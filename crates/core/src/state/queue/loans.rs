@@ -20,7 +20,7 @@ use crate::state::{State, WaitReason};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Loans {
-    by_lender: BTreeMap<JobId, Loan>,
+    of_lenders: BTreeMap<JobId, Loan>,
     by_end: BTreeSet<(Timestamp, JobId)>,
     /// Each awaited job with a lender.
     by_awaited: BTreeSet<(JobId, JobId)>,
@@ -28,18 +28,18 @@ pub(crate) struct Loans {
 
 impl Loans {
     pub(crate) fn values(&self) -> impl Iterator<Item = &Loan> {
-        self.by_lender.values()
+        self.of_lenders.values()
     }
 
     pub(crate) fn put(&mut self, loan: Loan) {
         self.remove(loan.lender);
         self.by_end.insert((loan.until, loan.lender));
         self.by_awaited.extend(loan.awaited.iter().map(|job| (*job, loan.lender)));
-        self.by_lender.insert(loan.lender, loan);
+        self.of_lenders.insert(loan.lender, loan);
     }
 
     pub(crate) fn remove(&mut self, lender: JobId) -> Option<Loan> {
-        let loan = self.by_lender.remove(&lender)?;
+        let loan = self.of_lenders.remove(&lender)?;
         self.by_end.remove(&(loan.until, lender));
         for job in &loan.awaited {
             self.by_awaited.remove(&(*job, lender));
@@ -79,7 +79,7 @@ impl State {
         self.jobs.get(&run.job).filter(|job| job.lease() == Some(run.lease))?;
         let is_queued = |id: &JobId| self.jobs.get(id).is_some_and(|job| self.is_ready_job(job));
         let renewal = now.plus(Span::from_ms(limits::LOAN_TIME.as_ms() / 2));
-        let known = self.loans.by_lender.get(&run.job).filter(|loan| loan.until > renewal);
+        let known = self.loans.of_lenders.get(&run.job).filter(|loan| loan.until > renewal);
         if !self.level.supports(Feature::StoredWaits)
             || known.is_some_and(|loan| loan.awaited.iter().any(is_queued))
         {
@@ -192,7 +192,7 @@ impl State {
     }
 
     fn open_loan(&self, lender: JobId) -> Option<&Loan> {
-        self.loans.by_lender.get(&lender).filter(|loan| loan.until > self.now)
+        self.loans.of_lenders.get(&lender).filter(|loan| loan.until > self.now)
     }
 
     fn open_loans(&self) -> impl Iterator<Item = &Loan> {

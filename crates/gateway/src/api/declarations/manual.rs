@@ -26,7 +26,7 @@ pub(super) fn changes(
                 "the token's teams have no action \"{action}\""
             )));
         }
-        let previous = state.cron(&manual.key()).map(|cron| &**cron);
+        let previous = state.cron(manual.key()).map(|cron| &**cron);
         let wanted = Schedule { is_manual: false, ..manual.clone() };
         let [old, new] = [previous.map(schedule), Some(wanted)]
             .map(|one| File { schedules: one.into_iter().collect(), ..File::default() });
@@ -34,7 +34,7 @@ pub(super) fn changes(
         if let Some(difference) =
             found.iter().find(|it| matches!(it.subject, Subject::Schedule { .. }))
         {
-            let replaced = state.cron(&manual.key()).map(|it| Replaced::new(state, &kinds, it));
+            let replaced = state.cron(manual.key()).map(|it| Replaced::new(state, &kinds, it));
             let cron = new_cron(manual, replaced.as_ref(), now.max(state.now()), &mut first_runs)?;
             changes.push((describe(difference, None), cron));
         }

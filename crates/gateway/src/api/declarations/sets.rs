@@ -175,8 +175,10 @@ fn independent_part(state: &State, file: &File) -> File {
             || file.actions.get(name).is_some_and(|it| it.workflow.is_none())
     };
     let is_complete = |name: &str| {
-        let steps =
-            file.actions.get(file.workflow_of_step(name).unwrap_or(name)).map(|it| it.steps());
+        let steps = file
+            .actions
+            .get(file.workflow_of_step(name).unwrap_or(name))
+            .map(stint_declare::Action::steps);
         steps.unwrap_or_default().iter().all(|step| match &step.kind {
             StepKind::Action => exists(&step.action),
             StepKind::Wait { action, .. } => exists(action),

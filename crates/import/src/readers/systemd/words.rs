@@ -142,7 +142,7 @@ pub(super) struct Argument {
 }
 
 /// A shell function that splits a value as systemd does, and quotes every character for `eval`.
-pub(super) const SPLIT: &str = r##"words() {
+pub(super) const SPLIT: &str = r#"words() {
   rest=$1 quote=
   while [ -n "$rest" ]; do
     c=${rest%"${rest#?}"}; rest=${rest#?}
@@ -154,7 +154,7 @@ pub(super) const SPLIT: &str = r##"words() {
     esac
     case $c in \') printf '"%s"' "$c" ;; *) printf "'%s'" "$c" ;; esac
   done
-}"##;
+}"#;
 
 impl Argument {
     pub(super) fn of_text(text: String) -> Self {
