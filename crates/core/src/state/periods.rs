@@ -37,7 +37,8 @@ impl State {
         let time = job.scheduled_time();
         let Some(previous) = job.period().and_then(|it| it.previous) else { return time.at };
         let all = self.cron_of(job).into_iter().flat_map(|cron| &cron.history.periods.all);
-        let others = all.filter(|it| it.days > 0 && it.day != time.day && it.until < time.at);
+        let others = all.filter(|it| it.days > 0 && it.day != time.day);
+        let others = others.filter(|it| it.until < time.at || it.until == time.at && it.has_failed);
         others.map(|it| it.until).fold(previous, Timestamp::max).plus(Span::from_ms(1))
     }
 

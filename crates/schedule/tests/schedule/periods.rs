@@ -125,6 +125,8 @@ impl Life {
     fn excuse_the_past(&mut self) {
         let next = self.cluster.cron().next_run;
         let next = next.map(|at| told(self.cluster.timeline().time_of(at, None), Way::Tick));
+        let last = self.cluster.cron().last_tick.map(hours);
+        let next = next.map(|tick| Told { previous: tick.previous.max(last), ..tick });
         self.model.excuse_the_past(&self.status(), next);
     }
 
@@ -259,6 +261,8 @@ impl Life {
         let near = today + self.rng.below(7).cast_signed() - 3;
         match self.rng.below(10) {
             0..5 => plan.hours = random_hours(&mut self.rng, self.need),
+            // The previous level does not record the zone of a hole, so its dates could not be told.
+            5..7 if self.is_lenient => {}
             5..7 => plan.zone = self.rng.one_of::<&str>(&ZONES),
             7 if plan.holidays.remove(&near) => {}
             7 => plan.holidays.extend([near, near + 1]),

@@ -208,7 +208,8 @@ fn decide(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firing) 
         let mut time = firing.time_of(*tick).map(|time| with_period(state, cron, time, before));
         if let Some(time) = time.as_mut().filter(|_| fires && firing.kind == Some(CronKind::Latest))
         {
-            time.previous = time.previous.map(|at| undone_before(state, firing, &records, at));
+            time.previous =
+                time.previous.map(|at| undone_before(state, firing, &records, at, *tick));
         }
         let tick = Tick { at: *tick, time };
         let fates = match (fires, cron.policy.everywhere) {
@@ -243,8 +244,11 @@ fn undone_before(
     firing: &Firing,
     records: &[TickRecord],
     at: Timestamp,
+    tick: Timestamp,
 ) -> Timestamp {
     let Some(cron) = state.crons.get(&firing.cron) else { return at };
+    let has_outcomes = state.level.supports(Feature::PeriodOutcomes);
+    let tick = if has_outcomes { tick } else { at.plus(crate::record::Span::from_ms(1)) };
     let replaced = state.job_ids_of(cron).into_iter().flatten();
     let replaced = replaced
         .take(if cron.policy.overlap == Overlap::Replace {
@@ -253,14 +257,10 @@ fn undone_before(
             0
         })
         .filter_map(|id| {
-            state
-                .jobs
-                .get(id)
-                .filter(|job| period::counts(state, job, at.plus(crate::record::Span::from_ms(1))))?
-                .period()
+            state.jobs.get(id).filter(|job| period::counts(state, job, tick))?.period()
         });
     let mut periods = Cow::Borrowed(&cron.history.periods);
-    if state.level.supports(Feature::PeriodOutcomes) {
+    if has_outcomes {
         let replaced =
             replaced.filter_map(|it| Some(TimeRange { after: it.previous?, until: it.at }));
         return periods.undone_before(at, &replaced.collect::<Vec<_>>());

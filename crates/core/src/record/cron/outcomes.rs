@@ -273,8 +273,10 @@ impl TickPeriod {
 
     /// Extends the period by the next one, unless that would lose the times or the date of a job.
     fn join(&mut self, next: &Self) -> bool {
-        let is_regular =
-            next.days == 0 || (next.after, next.days) == (self.until, whole_days(next.range()));
+        // A job finds its dates again from its time only if that is whole days, give or take a clock change.
+        let length = next.until.since(next.after).as_ms();
+        let is_whole = length.abs_diff(u64::from(next.days) * DAY_MS) <= DAY_MS / 24;
+        let is_regular = next.days == 0 || next.after == self.until && is_whole;
         let fits = self.end().place == next.start().place
             && (self.outcome, self.has_failed) == (next.outcome, next.has_failed)
             && self.repeats_success == next.repeats_success
