@@ -11,6 +11,7 @@ mod schedule {
     mod line;
     mod months;
     mod oracle;
+    #[cfg(test)]
     mod periods;
     mod seeds;
     mod stored;

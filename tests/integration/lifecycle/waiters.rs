@@ -68,7 +68,7 @@ fn every_way_to_wait_gives_way() {
 #[test]
 fn status_shows_the_room_that_a_reservation_keeps_idle() {
     let (worker, capacity) = ("declared_actions = true", "{ cpu = 4 }");
-    let cluster = start(&Options { worker, capacity, ..Options::one_replica() });
+    let cluster = start(&Options { capacity, worker, ..Options::one_replica() });
     let needing = |action: &str, cpu: u32| {
         let parameters = json!({"script": "sleep 600"});
         let job = json!({"action": action, "parameters": parameters, "capacityMap": {"cpu": cpu}});

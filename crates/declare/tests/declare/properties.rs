@@ -155,6 +155,7 @@ fn schedules() -> impl Strategy<Value = BTreeMap<Key, Schedule>> {
             Schedule {
                 action: ActionName::default(),
                 name: None,
+                is_manual: false,
                 schedule,
                 time_zone,
                 parameters: Parameters::new(),

@@ -21,7 +21,7 @@ struct Files {
 
 impl Files {
     /// Adds an item to a file, and returns that file.
-    fn grow(&mut self, rng: &mut Rng, name: String, sets: usize) -> String {
+    fn grow(&mut self, rng: &mut Rng, name: &str, sets: usize) -> String {
         let set = rng.index(sets);
         let mut refer = |key: &str, all: &[String]| {
             let is_set = !all.is_empty() && rng.chance(2, 3);
@@ -57,7 +57,9 @@ impl Files {
                 Some(&mut self.actions),
             ),
         };
-        all.into_iter().for_each(|all| all.push(name.clone()));
+        if let Some(all) = all {
+            all.push(name.to_owned());
+        }
         self.texts[set].write_str(&text).expect("a string");
         self.file(set)
     }
@@ -91,12 +93,11 @@ async fn schedules(cluster: &TestCluster) -> Vec<Value> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn export_and_apply_are_inverses() {
     for seed in 0..seeds(16) {
-        println!("seed {seed}");
         let (first, second) = tokio::join!(TestCluster::start(), TestCluster::start());
         let (mut rng, mut files) = (Rng::stream(seed, 0), Files::default());
         let sets = SETS.len() - usize::try_from(seed).expect("a small number") % SETS.len();
         for number in 0..24 {
-            apply(&first, &files.grow(&mut rng, format!("n{number}"), sets)).await;
+            apply(&first, &files.grow(&mut rng, &format!("n{number}"), sets)).await;
         }
         for action in files.actions.iter().map(String::as_str).take(2).chain(["noop"]) {
             let cron = json!({
@@ -106,13 +107,17 @@ async fn export_and_apply_are_inverses() {
             assert_eq!(first.post("/api/v0/crons", &cron.to_string()).await.status, 202);
         }
         let exported = export(&first).await;
-        assert_eq!(apply(&first, &exported).await, json!([]), "{exported}");
+        assert_eq!(apply(&first, &exported).await, json!([]), "seed {seed}: {exported}");
         apply(&second, &exported).await;
-        assert_eq!(export(&second).await, exported);
+        assert_eq!(export(&second).await, exported, "seed {seed}");
         for set in 0..sets {
-            assert_eq!(apply(&second, &files.file(set)).await, json!([]), "{exported}");
+            assert_eq!(
+                apply(&second, &files.file(set)).await,
+                json!([]),
+                "seed {seed}: {exported}"
+            );
         }
-        assert_eq!(schedules(&second).await, schedules(&first).await);
+        assert_eq!(schedules(&second).await, schedules(&first).await, "seed {seed}");
         tokio::join!(first.stop(), second.stop());
     }
 }

@@ -11,6 +11,7 @@ mod cors;
 mod crons;
 mod declarations;
 mod encrypted;
+#[cfg(test)]
 mod export;
 mod failed;
 mod fair;

@@ -68,7 +68,9 @@ fn costs(level: Level, fill: Fill, count: u64) -> [(&'static str, u64); 5] {
         measure(&mut || {
             let mut waits = Waits::new(&cluster.state);
             let queues = cluster.state.queues("", 10);
-            queues.iter().for_each(|queue| drop(waits.of_queue(&queue.action)));
+            for queue in &queues {
+                drop(waits.of_queue(&queue.action));
+            }
         });
         measure(&mut || assert_eq!(cluster.claim().len(), 1));
         measure(&mut || cluster.exit(new.id, 0, ""));
@@ -88,7 +90,9 @@ impl Cluster {
     fn queue_actions(&mut self, count: u64) -> Vec<String> {
         let actions: Vec<_> = (0..count).map(|n| format!("action-{n}")).collect();
         self.declare(actions.iter().map(|name| put_script(name, name)).collect());
-        actions.iter().for_each(|action| self.queue(action, 0));
+        for action in &actions {
+            self.queue(action, 0);
+        }
         actions
     }
 }

@@ -21,7 +21,7 @@ impl Cluster {
     fn run_next(&mut self) -> u8 {
         self.ok(Command::claim(worker(), self.epoch, 1));
         let job =
-            self.state.jobs().find(|job| job.lease().is_some()).expect("a claimed job").clone();
+            self.state.jobs().find(|job| job.lease().is_some()).cloned().expect("a claimed job");
         self.exit(job.id, 0, "");
         job.policy.priority.level()
     }

@@ -89,7 +89,7 @@ fn only_an_action_with_large_values_takes_them() {
     let mut cluster = Cluster::new();
     let mut new = cluster.new_job(WORK);
     new.spec.parameters = Some(payload(&"x".repeat(MIB)));
-    let refused = cluster.apply(Command::Submit(new.clone().into()));
+    let refused = cluster.apply(Command::Submit(new.clone()));
     assert!(matches!(refused, Err(Refusal::OverLimit { .. })));
     deploy(&mut cluster, 1, 1);
     cluster.submit(new);

@@ -24,7 +24,9 @@ impl Model {
         };
         let outdated: Vec<_> =
             self.candidates(&self.workers[w]).into_iter().filter(is_outdated).collect();
-        outdated.iter().for_each(|i| assert!(self.refresh(*i), "the capacity is not its action's"));
+        for i in &outdated {
+            assert!(self.refresh(*i), "the capacity is not its action's");
+        }
         let worker = &self.workers[w];
         let chosen = if self.level >= 10 {
             self.follow(worker, max, outdated.is_empty())

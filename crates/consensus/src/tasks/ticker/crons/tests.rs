@@ -1,6 +1,5 @@
 //! Tests that plan due ticks as the leader does, and apply them to a state.
 
-use stint_core::limits::TICKS_CAUGHT_UP_MAX;
 use stint_core::{
     CronId, CronPolicy, Day, Declare, DeclaredChange, Level, Missed, NewCron, Outcome, SkipReason,
     State, Timeout,
