@@ -146,7 +146,11 @@ func execute(ctx context.Context, client *stint.Client, command, subject string,
 		}
 		method := found.(protoreflect.MethodDescriptor)
 		path := "/stint.v0." + subject + "/" + rest[0]
-		return client.Invoke(ctx, path, dynamicpb.NewMessage(method.Input()), dynamicpb.NewMessage(method.Output()))
+		request := dynamicpb.NewMessage(method.Input())
+		if len(rest) > 1 {
+			request.Set(method.Input().Fields().ByName("idempotency_key"), protoreflect.ValueOfString(rest[1]))
+		}
+		return client.Invoke(ctx, path, request, dynamicpb.NewMessage(method.Output()))
 	}
 	return fmt.Errorf("unknown command %s", command)
 }

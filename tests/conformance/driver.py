@@ -41,9 +41,9 @@ def run(client: Client, words: list[str]) -> Iterable[str]:
             return []
         case ["run-cron", action]:
             return [client.run_cron(action).id]
-        case ["raw", service, name]:
+        case ["raw", service, name, *key]:
             method = getattr(getattr(rpc, service), name)
-            client.call(method, method.request())
+            client.call(method, method.request(idempotency_key=key[0]) if key else method.request())
             return []
     raise ValueError(f"unknown command {words}")
 

@@ -62,8 +62,9 @@ async function* execute(client: Client, [command, subject = "", ...rest]: string
       return yield (await client.call(Crons.method.runCron, { action: subject })).id;
     case "raw": {
       // Any unary method will do for the types.
-      const { methods } = v0[subject as "Crons"];
-      await client.call(methods.find(({ name }) => name === rest[0]) as typeof Crons.method.runCron, {});
+      const { methods } = Reflect.get(v0, subject) as typeof Crons;
+      const method = methods.find(({ name }) => name === rest[0]) as typeof Crons.method.runCron;
+      await client.call(method, rest[1] ? { idempotencyKey: rest[1] } : {});
       return;
     }
     default:

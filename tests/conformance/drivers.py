@@ -17,7 +17,7 @@ the API's, or else `unreachable`, `unknown` or `failed`.
     watch ACTION                       `bookmark`, and the id of each new job, until one ends
     cancel ID                          nothing
     run-cron ACTION                    the id
-    raw SERVICE METHOD                 nothing; it sends an empty request
+    raw SERVICE METHOD [KEY]           nothing; it sends a request with at most that idempotency key
 
 The TypeScript and Go drivers also have `result ID`. With the argument `job`, they and the Rust driver are a job's
 process. The first two also take `job-without-hooks`. The Go driver's commands `test-values ACTION` and

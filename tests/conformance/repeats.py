@@ -24,6 +24,8 @@ DELAY = 0.4
 DRIVERS_PER_CLIENT = 3
 # A key does not make its counts right. This does not come from the proto, so that a change there is noticed.
 NEVER_REPEATED = {"BulkJobs"}
+# Version 0.4.0 ignores this key, so no client generates one.
+NEEDS_OWN_KEY = {"RunCron"}
 
 
 class Server(grpc.GenericRpcHandler):
@@ -53,15 +55,16 @@ def is_read(method: Any) -> bool:
     return bool(method.GetOptions().idempotency_level == MethodOptions.NO_SIDE_EFFECTS)
 
 
-def check(client: str, command: list[str], methods: list[Any]) -> None:
+def check(client: str, command: list[str], methods: list[Any], *key: str) -> None:
     server = Server()
     with running_driver(command, STINT_ADDRESS=server.address, STINT_CA="", STINT_TOKEN="") as run:
         for method in methods:
             name, is_idempotent = method.name, method.GetOptions().idempotency_level == MethodOptions.IDEMPOTENT
             is_keyed = "idempotency_key" in method.input_type.fields_by_name and name not in NEVER_REPEATED
+            is_keyed = is_keyed and (bool(key) or name not in NEEDS_OWN_KEY)
             server.delayed, outcome = "" if is_read(method) else name, "ok"
             try:
-                run("raw", method.containing_service.name, name)
+                run("raw", method.containing_service.name, name, *key)
             except Failed as error:
                 outcome = str(error).split()[0]
             expected = ("ok", 2) if is_read(method) or is_keyed or is_idempotent else ("unknown", 1)
@@ -82,6 +85,9 @@ def main() -> None:
             own = [method for method in methods if name != "rust" or not is_read(method) or method.name == "GetJob"]
             parts = (own[start::DRIVERS_PER_CLIENT] for start in range(DRIVERS_PER_CLIENT))
             checks += [pool.submit(check, name, shlex.split(command), part) for part in parts]
+            if name != "rust":
+                keyed = [method for method in methods if method.name in NEVER_REPEATED | NEEDS_OWN_KEY]
+                checks.append(pool.submit(check, name, shlex.split(command), keyed, "own-key"))
         for each in checks:
             each.result()
     print(f"repeats passed: {len(methods)} methods")
