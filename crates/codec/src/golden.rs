@@ -15,7 +15,7 @@ use super::{
     encode_answer, encode_chunks, encode_command, encode_header, encode_job, level_of, stamp,
 };
 
-mod waiting;
+mod level_10;
 
 const COMMANDS: &str = include_str!("../tests/golden/commands.hex");
 const SIGNATURES: &str = include_str!("../tests/golden/signatures.hex");

@@ -20,6 +20,7 @@ pub(crate) mod secrets;
 pub(crate) mod series;
 pub(crate) mod time;
 pub(crate) mod waiting;
+pub(crate) mod work;
 pub(crate) mod workflows;
 
 use std::sync::Arc;

@@ -318,7 +318,7 @@ impl State {
         self.teams.count(&job.spec.action, None, Some(false));
         self.record_capacity_use(&job);
         self.flows.insert(&job);
-        self.holds.insert(&job);
+        self.holds.update(None, &job);
         self.alarms.update(Alarm::Off, &job);
         self.count_load(&job.spec.action, Load::default(), Load::of(&job));
         let is_new = self.jobs.insert(Arc::clone(&job));
@@ -354,7 +354,7 @@ impl State {
         if had_key != job.held_key().is_some() {
             self.index.update_key(&job);
         }
-        self.holds.update(&job, hold_key, HoldKey::of(&job));
+        self.holds.update(hold_key, &job);
         self.teams.count(
             &job.spec.action,
             Some(holder.is_some()),

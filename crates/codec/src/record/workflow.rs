@@ -161,11 +161,20 @@ convert! {
         |text| Self::parse_without_defaults(&text).map_err(|problem| DecodeError::new("template", problem)),
     }
     Hold => pb::Hold {
-        |hold| pb::Hold { maintenance: hold.maintenance().to_wire(), job: hold.job().to_wire() },
-        |wire| match (wire.maintenance, wire.job) {
-            (Some(id), None) => from_wire(id).map(Self::Maintenance),
-            (None, Some(id)) => from_wire(id).map(Self::Behind),
-            _ => Err(DecodeError::new("hold", "it must have one id")),
+        |hold| match hold {
+            Self::Maintenance(id) => pb::Hold { maintenance: Some(id.to_wire()), ..pb::Hold::default() },
+            Self::Slot => pb::Hold::default(),
+            Self::Turn(id) => pb::Hold { turn: Some(id.to_wire()), ..pb::Hold::default() },
+            Self::Key(id) => pb::Hold { key: Some(id.to_wire()), ..pb::Hold::default() },
+            Self::Parent(id) => pb::Hold { parent: Some(id.to_wire()), ..pb::Hold::default() },
+        },
+        |wire| match (wire.maintenance, wire.turn, wire.key, wire.parent) {
+            (Some(id), None, None, None) => from_wire(id).map(Self::Maintenance),
+            (None, None, None, None) => Ok(Self::Slot),
+            (None, Some(id), None, None) => from_wire(id).map(Self::Turn),
+            (None, None, Some(id), None) => from_wire(id).map(Self::Key),
+            (None, None, None, Some(id)) => from_wire(id).map(Self::Parent),
+            _ => Err(DecodeError::new("hold", "it has several ids")),
         },
     }
     JobRole => Roles {

@@ -1,6 +1,6 @@
 //! Takes the jobs that a restore holds out of the queue, and returns held jobs when their hold has ended.
 //!
-//! Other jobs may have taken a held job's unique key, slot or turn in its schedule. It then stays out until they end.
+//! Other jobs may have taken a held job's unique key, slot or turn in its schedule. It then stays out until they release it.
 
 use std::collections::BTreeSet;
 
@@ -75,13 +75,14 @@ pub(crate) fn release_next(state: &mut State, events: &mut Events) -> bool {
 
 fn release(state: &mut State, events: &mut Events, id: JobId) {
     let Some(job) = state.job(id) else { return };
-    let mut hold = state.hold_of_run(job).or_else(|| state.rival_of(job).map(Hold::Behind));
+    let mut hold = state.hold_of_run(job).or_else(|| state.hold_by_rivals(job));
     if let Some(twin) = twin_of(state, job).filter(|_| hold.is_none()) {
-        // A twin that has not started may be due next week, or wait for this job.
-        if twin.is_unstarted() {
-            state.set_hold(twin.id, Some(Hold::Behind(id)));
+        // Newer work that has not begun may be due next week, or wait for this job.
+        let has_begun = !twin.is_unstarted() || twin.retry_from != twin.id && !twin.is_blocked();
+        if twin.sequence > job.sequence && !has_begun {
+            state.set_hold(twin.id, Some(Hold::Key(id)));
         } else {
-            hold = Some(Hold::Behind(twin.id));
+            hold = Some(Hold::Key(twin.id));
         }
     }
     state.set_hold(id, hold);

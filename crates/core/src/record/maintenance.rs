@@ -33,13 +33,19 @@ pub struct Maintenance {
     pub actions: BTreeSet<ActionName>,
 }
 
-/// The reason why a job is outside the queue, without its unique key or a slot. A step has the hold of its run.
+/// The reason why a job is outside the queue, without its unique key or a slot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, GetSize)]
 pub enum Hold {
     /// It waits for the end of a restore, or of the maintenance of its workflow.
     Maintenance(MaintenanceId),
-    /// It waits for the end of a job that has its unique key, its slot or its turn in a schedule.
-    Behind(JobId),
+    /// It is a started workflow run, and waits to get its slot back.
+    Slot,
+    /// It waits for the end of a job of its schedule.
+    Turn(JobId),
+    /// It waits for another job to release its unique key.
+    Key(JobId),
+    /// It is a step or item, and waits for its parent's hold to end.
+    Parent(JobId),
 }
 
 impl Hold {
@@ -47,8 +53,20 @@ impl Hold {
         if let Self::Maintenance(id) = self { Some(id) } else { None }
     }
 
-    pub const fn job(self) -> Option<JobId> {
-        if let Self::Behind(id) = self { Some(id) } else { None }
+    pub(crate) const fn job(self) -> Option<JobId> {
+        match self {
+            Self::Turn(id) | Self::Key(id) | Self::Parent(id) => Some(id),
+            Self::Maintenance(_) | Self::Slot => None,
+        }
+    }
+
+    /// Returns the holds that name a live job, each with whether the job still causes it.
+    pub(crate) fn caused_by(job: &Job) -> [(Self, bool); 3] {
+        [
+            (Self::Turn(job.id), true),
+            (Self::Key(job.id), job.held_key().is_some()),
+            (Self::Parent(job.id), job.hold().is_some()),
+        ]
     }
 }
 

@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use crate::record::{ActionName, Hold, Job, JobId, MaintenanceId};
-use crate::state::State;
+use crate::record::{ActionName, Hold, Job, JobId, MaintenanceId, limits};
 use crate::state::maps::{decrement, move_entry};
+use crate::state::{State, WaitReason};
 
 /// A held job, sorted by its hold and then by its creation, so that a run returns before its steps.
 type Entry = (Hold, u64, JobId);
@@ -16,8 +16,8 @@ type Entry = (Hold, u64, JobId);
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Holds {
     jobs: BTreeSet<Entry>,
-    /// The finished jobs that others are still [`Hold::Behind`].
-    ended: BTreeSet<JobId>,
+    /// The holds in `jobs` that name a job which no longer causes them.
+    ended: BTreeSet<Hold>,
     /// The number of jobs that would be in each action's queue.
     claimable: BTreeMap<ActionName, BTreeMap<Hold, usize>>,
 }
@@ -47,28 +47,39 @@ impl Holds {
     /// Indexes these jobs, which must be all live ones.
     pub(super) fn of<'a>(jobs: impl Iterator<Item = &'a Arc<Job>> + Clone) -> Self {
         let mut holds = Self::default();
-        jobs.clone().for_each(|job| holds.update(job, None, HoldKey::of(job)));
-        holds.ended = holds.jobs.iter().filter_map(|(hold, ..)| hold.job()).collect();
-        for job in jobs {
-            holds.ended.remove(&job.id);
-        }
+        jobs.clone().for_each(|job| holds.index(job, None, HoldKey::of(job)));
+        let all = holds.jobs.iter().map(|(hold, ..)| *hold);
+        holds.ended = all.filter(|hold| hold.job().is_some()).collect();
+        jobs.for_each(|job| holds.review(job, true));
         holds
     }
 
-    pub(super) fn insert(&mut self, job: &Job) {
-        // An idempotency key can give a new job the id of a deleted one.
-        self.ended.remove(&job.id);
-        self.update(job, None, HoldKey::of(job));
+    pub(super) fn remove(&mut self, job: &Job) {
+        self.index(job, HoldKey::of(job), None);
+        self.review(job, false);
     }
 
-    pub(super) fn remove(&mut self, job: &Job) {
-        self.update(job, HoldKey::of(job), None);
-        if self.with(Hold::Behind(job.id)).next().is_some() {
-            self.ended.insert(job.id);
+    /// Follows a job that is new or has changed.
+    pub(super) fn update(&mut self, before: Option<HoldKey>, job: &Job) {
+        self.index(job, before, HoldKey::of(job));
+        self.review(job, true);
+    }
+
+    /// Records which of the holds that name a job have ended.
+    fn review(&mut self, job: &Job, is_live: bool) {
+        if self.jobs.is_empty() {
+            return;
+        }
+        for (hold, lasts) in Hold::caused_by(job) {
+            if is_live && lasts {
+                self.ended.remove(&hold);
+            } else if self.with(hold).next().is_some() {
+                self.ended.insert(hold);
+            }
         }
     }
 
-    pub(super) fn update(&mut self, job: &Job, before: Option<HoldKey>, after: Option<HoldKey>) {
+    fn index(&mut self, job: &Job, before: Option<HoldKey>, after: Option<HoldKey>) {
         if before == after {
             return;
         }
@@ -89,10 +100,10 @@ impl Holds {
         if counts.is_empty() {
             self.claimable.remove(action);
         }
-        if let Some(other) = before.and_then(|it| it.hold.job())
-            && self.with(Hold::Behind(other)).next().is_none()
+        if let Some(HoldKey { hold, .. }) = before
+            && self.with(hold).next().is_none()
         {
-            self.ended.remove(&other);
+            self.ended.remove(&hold);
         }
     }
 
@@ -137,10 +148,14 @@ impl State {
     /// Returns a job whose hold has ended.
     pub(crate) fn next_with_ended_hold(&self) -> Option<JobId> {
         if let Some(ended) = self.holds.ended.first() {
-            return self.holds.with(Hold::Behind(*ended)).next();
+            return self.holds.with(*ended).next();
         }
         let mut oldest = self.holds.oldest_by_maintenance();
-        oldest.find(|(id, _)| self.maintenance_in_progress(*id).is_none()).map(|(_, job)| job)
+        let ended = oldest.find(|(id, _)| self.maintenance_in_progress(*id).is_none());
+        let mut runs = self.holds.with(Hold::Slot).take(limits::HELD_RUNS_SCANNED_MAX);
+        let has_slot =
+            |id: &JobId| self.job(*id).is_some_and(|run| self.why_no_slot(run).is_none());
+        ended.map(|(_, job)| job).or_else(|| runs.find(has_slot))
     }
 
     /// Replaces the hold of a job. Before a job returns, its unique key must be free.
@@ -160,34 +175,32 @@ impl State {
         }
     }
 
-    /// Returns a job with which a held job must not run: one that has a slot that its workflow run needs back, or one
-    /// of its schedule.
-    pub(crate) fn rival_of(&self, job: &Job) -> Option<JobId> {
+    /// Returns the hold that a returning job gets because others have its slot, or the turn in its schedule.
+    pub(crate) fn hold_by_rivals(&self, job: &Job) -> Option<Hold> {
         let is_active = |job: &Job| job.hold().is_none() && !job.is_blocked();
         // The line is checked again before a blocked job is released.
-        let ahead = || (!job.is_blocked()).then(|| self.job_ahead_among(job, is_active))?;
-        self.rival_for_slot(job).or_else(ahead)
+        let ahead = (!job.is_blocked()).then(|| self.job_ahead_among(job, is_active)).flatten();
+        ahead.map(Hold::Turn).or_else(|| self.why_no_slot(job).map(|_| Hold::Slot))
     }
 
-    fn rival_for_slot(&self, run: &Job) -> Option<JobId> {
-        let action = &run.spec.action;
-        let full: Vec<_> = self.limiters.full(action).map(|(limit, _)| limit).collect();
-        let per_key = self.queue.per_key(action);
-        if !run.is_started_workflow() || full.is_empty() && per_key.is_none() {
+    /// Returns the limit that has no slot for a started run. It needs no token of a rate again.
+    fn why_no_slot(&self, run: &Job) -> Option<WaitReason> {
+        if !run.is_started_workflow() {
             return None;
         }
-        let leased = self.workers.values().flat_map(|worker| worker.runs.keys());
-        let running = leased.chain(&self.flows.running).filter_map(|id| self.jobs.get(id));
-        let mut holders = running.filter(|it| it.holds_slot());
-        let in_limit = holders
-            .clone()
-            .find(|it| self.limiters.full(&it.spec.action).any(|(limit, _)| full.contains(&limit)));
-        let rival = in_limit.or_else(|| {
-            let limit = per_key?;
-            let key = |job: &Job| limit.number(job.spec.parameters.as_ref());
-            let last = usize::try_from(limit.max_running.get() - 1).ok()?;
-            holders.by_ref().filter(|it| it.spec.action == *action && key(it) == key(run)).nth(last)
-        });
-        Some(rival?.id)
+        if let Some((of, max_running)) = self.limiters.full(&run.spec.action).next() {
+            return Some(WaitReason::Limit { of: of.clone(), max_running });
+        }
+        self.queue.lacks_key_slot(run).then(|| self.why_parked(run))?
+    }
+
+    /// Returns the reason for a hold that no maintenance in progress causes.
+    pub(super) fn why_outside_queue(&self, job: &Job) -> Option<WaitReason> {
+        match job.hold()? {
+            Hold::Maintenance(_) => None,
+            Hold::Slot => self.why_no_slot(job),
+            Hold::Turn(other) | Hold::Key(other) => Some(WaitReason::After(vec![other])),
+            Hold::Parent(parent) => self.why_outside_queue(self.job(parent)?),
+        }
     }
 }

@@ -126,10 +126,12 @@ impl State {
         allowed.chain(others).max_by_key(|it| it.until)
     }
 
-    /// Checks whether a restore holds a job, or whether the job is due and maintenance keeps it from starting.
+    /// Checks whether a restore holds a job or still delays it, or whether the job is due and maintenance keeps it from starting.
     pub fn is_held(&self, job: &Job) -> bool {
         let is_due = job.is_claimable() && job.claimable_at() <= self.now;
-        self.restore_of(job).is_some() || is_due && self.maintenance_of_job(job).is_some()
+        job.hold().is_some()
+            || self.restore_of(job).is_some()
+            || is_due && self.maintenance_of_job(job).is_some()
     }
 
     /// Returns the maintenance that follows a restore, until it has been ended.
@@ -176,7 +178,8 @@ impl State {
     /// Returns the hold that a step or item takes from its parent.
     pub(crate) fn hold_of_run(&self, job: &Job) -> Option<Hold> {
         let parent = self.jobs.get(&job.step().and(job.extra().parent)?)?;
-        parent.hold().filter(|_| !self.is_essential(&job.spec.action))
+        let hold = parent.hold().filter(|_| !self.is_essential(&job.spec.action))?;
+        Some(hold.maintenance().map_or(Hold::Parent(parent.id), Hold::Maintenance))
     }
 
     /// Returns the hold with which a job is created. Only the retry of a held job can find its unique key taken.
@@ -188,7 +191,7 @@ impl State {
         if let Some(restore) = restore.filter(|it| self.is_lost_in(it, job) && !it.precedes(job)) {
             return Some(Hold::Maintenance(restore.request.id));
         }
-        self.index.unique(&job.spec.action, job.held_key()?).map(Hold::Behind)
+        self.index.unique(&job.spec.action, job.held_key()?).map(Hold::Key)
     }
 
     /// Returns the maintenance that holds an action, or steps in its queue.

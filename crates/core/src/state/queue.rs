@@ -245,6 +245,13 @@ impl Queue {
         self.keyed.keys()
     }
 
+    /// Checks whether running jobs have all slots of a job's key.
+    pub(crate) fn lacks_key_slot(&self, job: &Job) -> bool {
+        self.keyed.get(&job.spec.action).is_some_and(|keyed| {
+            keyed.free_slots(keyed.limit.number(job.spec.parameters.as_ref())) == 0
+        })
+    }
+
     /// Checks whether the job is blocked by other jobs with the same key.
     pub(crate) fn is_parked(&self, job: &Job) -> bool {
         self.keyed.get(&job.spec.action).is_some_and(|keyed| keyed.is_parked(job))

@@ -217,10 +217,8 @@ impl<'a> Waits<'a> {
         if let Some(maintenance) = state.maintenance_of_job(job) {
             return Some(WaitReason::Maintenance(Arc::clone(maintenance)));
         }
-        if let Some(hold) = job.hold() {
-            // The rival of a run may belong to another team.
-            let other = hold.job().map(|id| job.step().map_or(id, |step| step.run));
-            return Some(other.map_or(WaitReason::Soon, |id| WaitReason::After(vec![id])));
+        if job.hold().is_some() {
+            return state.why_outside_queue(job).or(Some(WaitReason::Soon));
         }
         if state.paused.contains_key(&job.spec.action) {
             return Some(WaitReason::Paused(job.spec.action.clone()));
@@ -257,14 +255,19 @@ impl State {
         Waits::new(self).why(job)
     }
 
+    /// Returns the reason of a job that lacks a slot of its concurrency key.
+    pub(super) fn why_parked(&self, job: &Job) -> Option<WaitReason> {
+        let (limit, parameters) = (self.queue.per_key(&job.spec.action)?, job.worded_parameters());
+        let key = limit.pieces(parameters.as_deref()).flat_map(str::chars);
+        let key = key.take(limits::NAME_BYTES_MAX).collect();
+        Some(WaitReason::Key { key, max_running: limit.max_running.get() })
+    }
+
     /// Returns the cluster-wide limit that blocks a job, if any.
     fn why_limited(&self, job: &Job) -> Option<WaitReason> {
         let action = &job.spec.action;
-        if let Some(limit) = self.queue.per_key(action).filter(|_| self.queue.is_parked(job)) {
-            let parameters = job.worded_parameters();
-            let key = limit.pieces(parameters.as_deref()).flat_map(str::chars);
-            let key = key.take(limits::NAME_BYTES_MAX).collect();
-            return Some(WaitReason::Key { key, max_running: limit.max_running.get() });
+        if self.queue.is_parked(job) {
+            return self.why_parked(job);
         }
         let closed = self.limiters.closed(self.limiters.of(action), &Passed::new(), self.now);
         let closed = closed.or_else(|| self.why_team_is_full(job));

@@ -51,13 +51,16 @@ impl Loans {
 /// A waiting job with the running jobs that use its loan.
 struct Lender<'a> {
     job: &'a Job,
+    /// The workflow runs around it in which nothing else goes on. Their slots are lent too.
+    runs: Vec<&'a Job>,
     borrowers: Vec<&'a Job>,
 }
 
 impl Lender<'_> {
     /// Checks whether it has something that none of its borrowers uses.
     fn spares(&self, holds: impl Fn(&Job) -> bool) -> bool {
-        holds(self.job) && !self.borrowers.iter().any(|job| holds(job))
+        (holds(self.job) || self.runs.iter().any(|run| holds(run)))
+            && !self.borrowers.iter().any(|job| holds(job))
     }
 }
 
@@ -203,7 +206,26 @@ impl State {
         let borrowers = self.open_loan(id)?.borrowers.iter().filter_map(|id| self.jobs.get(id));
         let borrowers: Vec<_> = borrowers.map(AsRef::as_ref).filter(|it| it.holds_slot()).collect();
         let job = self.jobs.get(&id).filter(|job| job.holds_slot())?;
-        (borrowers.len() < limits::LOAN_BORROWERS_MAX).then_some(Lender { job, borrowers })
+        (borrowers.len() < limits::LOAN_BORROWERS_MAX).then(|| Lender {
+            job,
+            runs: self.idle_runs_of(job),
+            borrowers,
+        })
+    }
+
+    /// Returns the runs around a waiting step whose other steps are blocked, or wait too and have lent nothing.
+    fn idle_runs_of<'a>(&'a self, step: &'a Job) -> Vec<&'a Job> {
+        let holds_slot = |id: &JobId| self.jobs.get(id).is_some_and(|it| it.holds_slot());
+        let is_idle = |id: JobId| {
+            self.jobs.get(&id).is_some_and(|it| it.is_blocked())
+                || self.open_loan(id).is_some_and(|loan| !loan.borrowers.iter().any(holds_slot))
+        };
+        let idle_parent = |job: &&'a Job| {
+            let parent = self.jobs.get(&job.step().and(job.extra().parent)?)?.as_ref();
+            self.children(parent.id).all(|id| id == job.id || is_idle(id)).then_some(parent)
+        };
+        let all = std::iter::successors(Some(step), idle_parent).skip(1);
+        all.filter(|job| job.holds_slot()).collect()
     }
 
     /// Checks whether the job's limits, key and team have a slot for it. A rate cannot be lent.

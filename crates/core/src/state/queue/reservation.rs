@@ -2,7 +2,7 @@
 //!
 //! A claim makes a [`Reservation`], and each entry reviews it. A job reserves only what it has found missing, and capacity
 //! on only one worker, once its limits admit it. It reserves nothing if the end of one job of its action makes room
-//! anyway, or if a job that is in its way may never end by itself. A worker or limit has at most one reservation, and
+//! anyway, or if a job that is in its way may never end by itself. A worker's capacity or a limit has at most one reservation, and
 //! one order decides between any two jobs, so reservations cannot wait for each other.
 
 use std::sync::Arc;
@@ -10,7 +10,8 @@ use std::sync::Arc;
 use super::order::SortBy;
 use super::reserving::Taken;
 use crate::record::{
-    CapacityMap, Event, Events, Job, JobId, OldRule, Reservation, Timestamp, Worker, limits,
+    CapacityMap, Event, Events, Job, JobId, OldRule, Reservation, Timestamp, Worker, WorkerId,
+    limits,
 };
 use crate::state::limiters::{Passed, SharedLimit};
 use crate::state::{Shape, State, WaitReason};
@@ -22,11 +23,6 @@ impl Reservation {
 
     fn has_capacity_of(&self, worker: &Worker) -> bool {
         self.worker == worker.id && !self.capacity.is_empty()
-    }
-
-    fn conflicts_with(&self, other: &Self) -> bool {
-        self.worker == other.worker && !self.capacity.is_empty() && !other.capacity.is_empty()
-            || !self.limits.is_disjoint(&other.limits)
     }
 
     /// Returns the reserved capacity that no job uses.
@@ -90,6 +86,13 @@ impl State {
         })
     }
 
+    /// Checks whether a reservation has capacity on this worker for a job that needs some of the same as `job`.
+    fn contests(&self, reservation: &Reservation, worker: WorkerId, job: &Job) -> bool {
+        reservation.worker == worker
+            && !reservation.capacity.is_empty()
+            && self.jobs.get(&reservation.job).is_some_and(|it| it.need().overlaps(&job.need()))
+    }
+
     fn is_ahead(&self, reservation: &Reservation, job: &Job, by: SortBy) -> bool {
         let rank = |job: &Job| {
             let is_firm = self.reservations.get(&job.id).is_some_and(|own| self.is_firm(own));
@@ -148,8 +151,8 @@ impl State {
             }
         }
         if closed.is_empty() {
-            let other = self.reservations().find(|it| it.has_capacity_of(worker));
-            let is_taken = other.is_some_and(|it| is_kept(it, self.keeps_worker(it, job, by)));
+            let mut others = self.reservations().filter(|it| self.contests(it, worker.id, job));
+            let is_taken = others.any(|it| is_kept(it, self.keeps_worker(it, job, by)));
             new.capacity = self.capacity_to_reserve(worker, job).filter(|_| !is_taken)?;
             new.worker = worker.id;
         } else if own.is_none() && self.index.running_of(action) > 0 {
@@ -215,7 +218,14 @@ impl State {
     /// Stores a reservation in place of the job's own and those that it conflicts with.
     pub(crate) fn put_reservation(&mut self, events: &mut Events, new: Reservation) {
         let before = self.reservations.len();
-        self.reservations.retain(|job, other| *job != new.job && !other.conflicts_with(&new));
+        let job = self.jobs.get(&new.job).filter(|_| !new.capacity.is_empty());
+        let conflicts = self.reservations().filter(|other| {
+            job.is_some_and(|job| self.contests(other, new.worker, job))
+                || !other.limits.is_disjoint(&new.limits)
+        });
+        for id in conflicts.map(|it| it.job).chain([new.job]).collect::<Vec<_>>() {
+            self.reservations.remove(&id);
+        }
         if self.reservations.len() < before {
             wake_workers(events);
         }

@@ -1,11 +1,13 @@
 //! The work that a restore holds delays nothing, and keeps its limits when it returns.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 
 use stint_core::{
     ActionLimits, After, Command, DeclaredChange, Filter, JobId, Level, Limit, NewJob,
-    NewMaintenance, PerKey, Policy, Predecessor, Rule, Start, Status, Timestamp, When,
+    NewMaintenance, PerKey, Policy, Predecessor, Rule, Start, Status, Timestamp, UniqueUntil,
+    WaitReason, When,
 };
 use stint_test_rng::Rng;
 
@@ -180,5 +182,50 @@ fn a_released_job_does_not_wait_for_a_delayed_twin() {
         assert_eq!(cluster.claim().iter().map(|job| job.id).collect::<Vec<_>>(), [id]);
         cluster.exit(id, 0, "");
         cluster.wait(WEEK_MS);
+    }
+}
+
+#[test]
+fn a_displaced_twin_returns_when_the_key_is_free() {
+    for unique_until in [UniqueUntil::Finished, UniqueUntil::Started] {
+        let mut cluster = Cluster::new();
+        let policy = Policy { unique_key: Some("k".to_owned()), unique_until, ..Policy::default() };
+        let new = NewJob { policy: policy.clone(), retries: Some(1), ..cluster.new_job(WORK) };
+        let held = cluster.submit(new);
+        cluster.restore();
+        let new = NewJob { policy, ..cluster.new_job(WORK) };
+        let twin = cluster.submit(new);
+        cluster.ok(RELEASE);
+        cluster.claim();
+        if unique_until == UniqueUntil::Finished {
+            cluster.exit(held, 1, "");
+            cluster.wait(WEEK_MS);
+            let retries: Vec<_> = cluster.claim().iter().map(|it| (it.id, it.retry_from)).collect();
+            assert_matches!(retries[..], [(_, from)] if from == held);
+            cluster.exit(retries[0].0, 0, "");
+        }
+        assert_eq!(cluster.claim().iter().map(|job| job.id).collect::<Vec<_>>(), [twin]);
+    }
+}
+
+#[test]
+fn a_released_run_takes_any_free_slot() {
+    for raises_limit in [false, true] {
+        let mut cluster = Cluster::with_all_limits(Level::NEWEST);
+        cluster.declare(vec![pool("pool", 2)]);
+        let run = cluster.start("pooled-flow");
+        cluster.restore();
+        let others = [0; 2].map(|_| cluster.start("pooled-script"));
+        cluster.claim();
+        cluster.ok(RELEASE);
+        let step = cluster.step(run, "a");
+        assert_matches!(cluster.state.why_waiting(&step), Some(WaitReason::Limit { .. }));
+        assert!(cluster.held().contains(&run));
+        if raises_limit {
+            cluster.declare(vec![pool("pool", 3)]);
+        } else {
+            cluster.exit(others[1], 0, "");
+        }
+        assert_eq!(cluster.claim().iter().map(|job| job.id).collect::<Vec<_>>(), [step.id]);
     }
 }

@@ -62,6 +62,20 @@ fn a_loan_ends_with_the_run_of_its_lender() {
 }
 
 #[test]
+fn a_waiting_step_lends_the_slot_of_its_idle_run() {
+    let (mut cluster, first) = with_holder(&["small", FLOW]);
+    cluster.exit(first, 0, "");
+    cluster.declare(vec![put_workflow(FLOW, vec![step("a", &[]), step("b", &[])])]);
+    let run = cluster.start(FLOW);
+    cluster.claim();
+    let (waiter, awaited) = (cluster.step(run, "a").id, cluster.start("small"));
+    cluster.wait_for(waiter, &[awaited]);
+    assert_eq!(cluster.claimed_ids(), [], "another step still uses the slot");
+    cluster.run(run, "b", 0, "");
+    assert_eq!(cluster.claimed_ids(), [awaited]);
+}
+
+#[test]
 fn the_steps_of_an_awaited_workflow_get_the_slot() {
     let (mut cluster, holder) = with_holder(&["small", WORK]);
     let run = cluster.start(FLOW);

@@ -37,6 +37,19 @@ impl Cluster {
 }
 
 #[test]
+fn each_capacity_of_a_worker_has_its_own_reservation() {
+    let mut cluster = with_four_cores(Level::NEWEST);
+    let capacity = [("cores".to_owned(), 4), ("scan".to_owned(), 2)].into_iter().collect();
+    cluster.ok(Command::SetCapacity { worker: worker(), capacity });
+    cluster.needing("other", "scan", 1);
+    cluster.claim();
+    cluster.needing("other", "scan", 2);
+    cluster.small_large_small();
+    assert_eq!(cluster.claimed_ids(), []);
+    assert_eq!(cluster.state.reservations().count(), 2);
+}
+
+#[test]
 fn small_jobs_do_not_overtake_a_large_one() {
     let mut cluster = with_four_cores(Level::NEWEST);
     let [first, large, later] = cluster.small_large_small();
