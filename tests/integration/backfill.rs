@@ -361,9 +361,10 @@ fn listed_periods_outlive_their_runs() {
     let settings = r#"{"jobHistoryCompactionEnabled":true,"jobHistoryToKeep":1}"#;
     cluster.assert_post(0, "/api/v0/meta/settings", settings, 202);
     cluster.stint_ok(&["cron", "run", "onlinegc_joblogs", "--follow"]);
+    // No later run has covered the failed period, so retention keeps its unresolved run.
     assert_eq!(
         describe_periods(&cluster, 20),
-        ["04T05 succeeded", "03T05 succeeded", "02T05 failed"]
+        ["04T05 succeeded", "03T05 succeeded", "02T05 failed*"]
     );
 }
 

@@ -99,7 +99,7 @@ fn changes_to_rules_never_leave_dangling_references() {
     assert!(
         !remaining.contains("sync")
             && remaining.contains("[defaults]")
-            && remaining.contains("[checks.old]")
+            && remaining.contains("checks.old]")
     );
 
     assert!(

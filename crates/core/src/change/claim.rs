@@ -135,6 +135,7 @@ impl Claim<'_> {
             if !may_start(state, events, job, self.worker) {
                 continue;
             }
+            state.end_reservation(events, job);
             let attempt = Attempt {
                 number: 0,
                 worker: self.worker,

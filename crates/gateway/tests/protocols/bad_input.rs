@@ -58,7 +58,7 @@ async fn invalid_submissions_get_the_right_code() {
         (r#"{"action":"noop""#, 400, "INVALID_JSON"),
         (&deep, 400, "INVALID_JSON"),
         (r#"{"action":"noop","retries":1001}"#, 400, "INVALID_PARAMETERS"),
-        (r#"{"action":"noop","capacityMap":{"scan":4294967297}}"#, 400, "INVALID_PARAMETERS"),
+        (r#"{"action":"noop","capacityMap":{"scan":1125899906842625}}"#, 400, "INVALID_PARAMETERS"),
         (r#"{"action":"noop","scheduledAt":"1969-12-31T23:59:59Z"}"#, 400, "INVALID_PARAMETERS"),
         (&wide, 400, "INVALID_PARAMETERS"),
         (&wider, 400, "INVALID_PARAMETERS"),

@@ -120,6 +120,15 @@ impl Timeline {
         all.filter(move |tick| (from..=to).contains(&tick.day))
     }
 
+    /// Counts the ticks of a backfill, up to `max`. Finding the date of each of a million ticks would take too long.
+    pub fn count_past_ticks(&self, periods: &Periods, range: PastRange, max: usize) -> usize {
+        if periods.is_by_date || periods.open_holes().next().is_some() {
+            return self.past_ticks(periods, range).take(max).count();
+        }
+        let [start, end] = self.bounds(range.from, range.to);
+        self.ticks(start.max(range.after), end.min(range.until)).take(max).count()
+    }
+
     /// Returns the scheduled time of a manual run for `at`. It has a period only if that is a past tick.
     pub fn time_of_run(&self, at: Timestamp, now: Timestamp) -> ScheduledTime {
         let time = self.time_of(at, None);

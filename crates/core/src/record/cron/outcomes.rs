@@ -70,6 +70,11 @@ impl Periods {
         let held = others.iter().filter_map(|time| self.period(*time, Unfinished));
         let kept: Vec<_> = decided.chain(held).collect();
         self.record(new, &kept);
+        // The success of a job that still has this period ends the failure.
+        for other in self.all.iter_mut().filter(|it| it.outcome == Unfinished && it.overlaps(&new))
+        {
+            other.has_failed |= new.has_failed;
+        }
     }
 
     /// Records a hole for whatever has no outcome between the tick `before` and this one.

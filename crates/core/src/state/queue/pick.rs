@@ -225,6 +225,8 @@ impl<'a> Search<'a> {
         self.shares.take(state, action, need);
         self.heads.take(action);
         self.picked.jobs.push(id);
+        // Its reservation counts against later jobs until it has started.
+        self.picked.is_partial |= self.may_reserve && state.reservations.contains_key(&id);
         true
     }
 

@@ -260,16 +260,16 @@ impl Range {
         let past = timeline.past_range(cron, [from, to], only_holes, now);
         let past =
             past.ok_or_else(|| invalid(format!("the schedule has no holes from {from} to {to}")))?;
-        let (mut total, mut first) = (0_u64, Vec::new());
-        for tick in timeline.past_ticks(&cron.history.periods, past) {
-            total += 1;
-            first.extend((first.len() < BACKFILL_CHECKED_MAX).then_some(tick));
-            if total > BACKFILL_TICKS_MAX {
-                return Err(invalid(format!(
-                    "the days from {from} to {to} have more than {BACKFILL_TICKS_MAX} ticks; backfill a shorter range"
-                )));
-            }
+        let periods = &cron.history.periods;
+        let max = usize::try_from(BACKFILL_TICKS_MAX + 1).unwrap_or(usize::MAX);
+        let total =
+            u64::try_from(timeline.count_past_ticks(periods, past, max)).unwrap_or(u64::MAX);
+        if total > BACKFILL_TICKS_MAX {
+            return Err(invalid(format!(
+                "the days from {from} to {to} have more than {BACKFILL_TICKS_MAX} ticks; backfill a shorter range"
+            )));
         }
+        let first = timeline.past_ticks(periods, past).take(BACKFILL_CHECKED_MAX).collect();
         if total == 0 {
             return Err(invalid(format!(
                 "the schedule has no past ticks from {from} to {to}; check its times and calendars, and that it was \

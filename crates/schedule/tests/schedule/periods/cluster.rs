@@ -241,7 +241,8 @@ impl Cluster {
         });
         let (cron, timeline) = (self.cron(), self.timeline());
         let Some(range) = timeline.past_range(&cron, days, only_holes, self.now) else { return };
-        let total = timeline.past_ticks(&cron.history.periods, range).count().try_into().unwrap();
+        let total =
+            timeline.count_past_ticks(&cron.history.periods, range, usize::MAX).try_into().unwrap();
         let PastRange { from, to, after, until } = range;
         let (id, generation) = (BackfillId::from_bytes(self.id()), cron.generation);
         let (cron, max_running) = (cron.key(), jobs);
