@@ -72,6 +72,10 @@ def release_held_work(company: Company, client: stint.Client, standby: Replica, 
     listed = json.loads(cli(company, standby, "--output=json", "maintenance", "list"))["maintenance"]
     if not any(it["reason"] == "repair" and it["held"] >= len(held) for it in listed):
         company.report("alarms", f"the repair holds {len(held)} pieces, but the list of maintenance is {listed}")
+    pages = client.pages(stint.rpc.Jobs.ListJobs, stint.v0.ListJobsRequest(held=True))
+    found = {job.id for page in pages for job in page.jobs}
+    if missing := [it.name for it in held if it.job not in found]:
+        company.report("alarms", f"the list of held jobs lacks {len(missing)} pieces, such as {missing[0]}")
     for piece in held:
         if piece not in undone:
             client.cancel(piece.job)
