@@ -61,14 +61,19 @@ func testApplication(ctx context.Context, client *stint.Client) {
 	euros := map[string]string{"amount": "5"}
 	cron := &stintv0.PutCronRequest{Action: "refund", Name: "yearly", Schedule: "0 0 29 2 *", Parameters: &stintv0.StringMap{Entries: euros}}
 	must(old.Schedule(ctx, client, cron))
-	queued := submit("1h", euros)
-	expect(strings.Contains(deploy("2,2"), "yearly"), true)
+	must(old.Schedule(ctx, client, &stintv0.PutCronRequest{Action: "refund", Name: "bare", Schedule: cron.Schedule}))
+	queued, bare := submit("1h", euros), submit("1h", nil)
+	warnings := deploy("2,2")
+	expect(strings.Contains(warnings, "yearly") && strings.Contains(warnings, "bare"), true)
+	expect(bare.Update(ctx, app.Update{Delay: &now}), nil)
 	expect(queued.Update(ctx, app.Update{Delay: &now}), nil)
 	tick := old.Handle(client, must(stintv0.NewCronsClient(client).RunCron(ctx, &stintv0.RunCronRequest{Action: "refund", Name: "yearly"})).Id)
 	expect(string(must(client.Result(ctx, must(till("2,2").Submit(ctx, client, "refund", euros)).Id))), "2 5")
 	expect(must(queued.Status(ctx))+must(tick.Status(ctx)), "waitingwaiting")
+	expect(must(bare.Status(ctx)), "waiting")
 	expect(strings.Contains(deploy("1,2"), "yearly"), false)
 	expect(string(must(queued.Result(ctx)))+string(must(tick.Result(ctx))), "1 51 5")
+	expect(string(must(bare.Result(ctx))), "1 ")
 	must(stintv0.NewDeclarationsClient(client).Declare(ctx, &stintv0.DeclareRequest{Text: `set = "till"`, Prune: true}))
 }
 

@@ -30,6 +30,11 @@ const RELEASES = {
 type Release = keyof typeof RELEASES;
 
 const charge = (release: Release) => defineJob<Charge, number>(action, RELEASES[release]);
+const purge = (release: Release) =>
+  defineJob<unknown, number>("purge", {
+    version: release === "euros" ? 1 : 2,
+    parse: release === "converting" ? (_, version) => version : undefined,
+  });
 const shout = defineJob<string, string>("shout");
 
 /** The ways in which the shutdown hooks of frameworks end a process. */
@@ -51,6 +56,7 @@ if (release) {
     defaults: { where: "name == 000000000002", environment: { RELEASE: release } },
     jobs: [
       charge(release).handle(({ amount }) => amount, { schedules: [{ name: "fee", schedule: "0 0 29 2 *", payload }] }),
+      purge(release).handle((version) => Number(version ?? 0)),
       shout.handle((text) => text.toUpperCase() + execFileSync("/bin/true")),
       stream.handle(async ({ hook, isWatching }, run) => {
         chosenHook = hook;
@@ -109,15 +115,20 @@ test("older payloads wait for code that converts them", async () => {
   const corrected = await old.submit(client, { amount: 1 });
   await corrected.update({ payload: { amount: 5 } });
   const ids = [queued.id, corrected.id, await runSchedule("kim")];
+  await purge("euros").schedule(client, undefined, { ...yearly, name: "bare" });
+  const bare = await purge("euros").submit(client, undefined, { delay: "1h" });
+  await assert.rejects(old.job(client, bare.id).update({ payload: { amount: 5 } }), /belongs to the action purge/);
 
   const warnings = deploy("cents");
+  assert.match(warnings, /bare/);
+  await bare.update({ delay: 0 });
   assert.match(warnings, /kim/);
   assert.doesNotMatch(warnings, /fee/);
   await client.call(Queues.method.resumeQueue, { action });
   await current.job(client, replaced.id).update({ payload: { amount: 700 } });
   assert.equal(await current.job(client, replaced.id).result(), 700);
   assert.deepEqual(Object.keys((await replaced.job()).parameters?.entries ?? {}), ["payload"]);
-  for (const id of ids) {
+  for (const id of [...ids, bare.id]) {
     const job = await client.job(id);
     assert.deepEqual([job.status, job.attempt], ["waiting", 0]);
     assert.match(job.waitReason, /version 1/);
@@ -126,6 +137,8 @@ test("older payloads wait for code that converts them", async () => {
   assert.match(deploy("converting"), /^warning: .* schedule "lee" of charge: .*must be positive\n$/);
   ids.push(await runSchedule("kim"), await runSchedule("fee"));
   assert.deepEqual(await Promise.all(ids.map((id) => current.job(client, id).result())), [500, 500, 500, 500, 100]);
+  assert.equal(await purge("converting").job(client, bare.id).result(), 1);
+  await client.call(Crons.method.deleteCron, { action: "purge", name: "bare" });
   const refused = await runSchedule("lee");
   while (!(await client.job(refused)).attempts[0]?.end) await sleep(20);
   assert.equal((await client.job(refused)).status, "waiting");

@@ -84,12 +84,13 @@ func (h Handle) replaceParameters(ctx context.Context, request *stintv0.RetryJob
 	if err != nil {
 		return err
 	}
+	if request.Parameters, request.Encodings, err = h.application.versioned(job.Action, parameters); err != nil {
+		return err
+	}
 	for name := range job.Parameters.GetEntries() {
-		if _, isKept := parameters[name]; !isKept {
+		if _, isKept := request.Parameters.Entries[name]; !isKept {
 			request.Without = append(request.Without, name)
 		}
 	}
-	request.Parameters = &stintv0.StringMap{Entries: parameters}
-	request.Encodings, err = h.application.Encodings(job.Action, parameters)
-	return err
+	return nil
 }

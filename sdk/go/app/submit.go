@@ -8,6 +8,7 @@ import (
 	"time"
 
 	stint "github.com/stint/stint/sdk/go"
+	"github.com/stint/stint/sdk/go/job"
 	"github.com/stint/stint/sdk/go/stintv0"
 	"google.golang.org/protobuf/proto"
 )
@@ -30,6 +31,15 @@ func (a Application) Encodings(action string, parameters map[string]string) (*st
 		entries[name] = fmt.Sprintf(`{"type":"any","version":%d}`, own.version())
 	}
 	return &stintv0.StringMap{Entries: entries}, nil
+}
+
+// versioned returns the parameters and encodings of a request. Only a parameter can have a version, so there is always one.
+func (a Application) versioned(action string, parameters map[string]string) (_, _ *stintv0.StringMap, _ error) {
+	if len(parameters) == 0 {
+		parameters = map[string]string{job.VersionParameter: fmt.Sprint(a.Actions[action].version())}
+	}
+	encodings, err := a.Encodings(action, parameters)
+	return &stintv0.StringMap{Entries: parameters}, encodings, err
 }
 
 // Submit submits a job of one of the application's actions, with that action's Version.
@@ -59,14 +69,14 @@ func (a Application) SubmitJob(ctx context.Context, client *stint.Client, reques
 // Schedule creates or replaces a schedule of one of the application's actions, with that action's Version.
 func (a Application) Schedule(ctx context.Context, client *stint.Client, request *stintv0.PutCronRequest) (_ *stintv0.Cron, err error) {
 	request = proto.Clone(request).(*stintv0.PutCronRequest)
-	if request.Encodings, err = a.Encodings(request.Action, request.Parameters.GetEntries()); err != nil {
+	if request.Parameters, request.Encodings, err = a.versioned(request.Action, request.Parameters.GetEntries()); err != nil {
 		return nil, err
 	}
 	return stintv0.NewCronsClient(client).PutCron(ctx, request)
 }
 
 func (a Application) submit(ctx context.Context, client *stint.Client, request *stintv0.SubmitJobRequest) (_ *stintv0.Job, err error) {
-	if request.Encodings, err = a.Encodings(request.Action, request.Parameters.GetEntries()); err != nil {
+	if request.Parameters, request.Encodings, err = a.versioned(request.Action, request.Parameters.GetEntries()); err != nil {
 		return nil, err
 	}
 	_, isOwn := served.Actions[request.Action]

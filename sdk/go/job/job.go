@@ -19,6 +19,9 @@ import (
 // signalTimeout limits the wait for the worker's SIGTERM after the deadline. Its timer starts a moment after ours.
 const signalTimeout = 5 * time.Second
 
+// VersionParameter carries the version of an application's job that has no other parameter.
+const VersionParameter = "stint_version"
+
 // parameterPrefix starts the variable of each parameter.
 const parameterPrefix = "STINT_PARAM_"
 
@@ -78,6 +81,7 @@ func (r Run) HasParameters(required, optional []string) bool {
 	for _, name := range optional {
 		delete(given, variableOf(name))
 	}
+	delete(given, variableOf(VersionParameter))
 	return len(given) == 0
 }
 

@@ -66,6 +66,9 @@ def a_handle_reaches_the_retry_of_its_job(cluster: Cluster, client: Client) -> N
     for handle in (updated, canceled):
         equal((client.wait(handle.id, follow_retries=False).status, handle.status()), ("error", "waiting"))
     raises(TypeError, "must be", updated.update, {"by": "2"})
+    other = client.submit("noop", delay="1h").id
+    raises(TypeError, "belongs to the action noop", share.handle(other).update, {"by": [1]})
+    client.cancel(other)
     updated.update({"by": [0, 2]})
     with raises(errors.StillWaiting, "still waiting"):
         updated.result(timeout=0.1)

@@ -84,7 +84,7 @@ export function defineJob<Payload = void, Output = void>(
 /** Reads a job's payload. If that has another version, the job waits for other code, and after about an hour fails. */
 function payloadOf<Payload>(format: PayloadFormat<Payload>, run: ServedRun): Payload {
   try {
-    return format.read(run.parameter("payload", ""), run.encoding?.("payload") ?? "");
+    return format.read(run.parameter("payload", ""), run.encoding?.("payload") ?? "", run.version);
   } catch (cause) {
     if ((run.version ?? format.version) === format.version || run.attempt > MISFIT_ATTEMPTS_MAX) {
       throw new NoRetry(`the parameter "payload" of ${run.action} is invalid`, { cause });

@@ -10,7 +10,7 @@ import { stringify } from "smol-toml";
 import { type Application, codeFiles, versionsOf } from "./application.js";
 import { Client } from "./client.js";
 import type { ActionHandler, ActionKeys } from "./definition.js";
-import { versionOf } from "./encoding.js";
+import { oldestVersionOf, versionOf } from "./encoding.js";
 import { Crons, Declarations } from "./gen/index.js";
 import { APPLICATION_REUSE, WARNINGS_MAX } from "./limits.js";
 
@@ -107,9 +107,10 @@ async function* unreadable(
     for await (const { crons } of client.pages(Crons.method.listCrons, { action, all: true })) {
       for (const { name, set, parameters, encodings } of crons) {
         const encoding = encodings?.entries.payload ?? "";
-        if (set === replacedSet || !format?.reads(versionOf(encoding) ?? version)) continue;
+        const written = versionOf(encoding) ?? oldestVersionOf(Object.values(encodings?.entries ?? {})) ?? version;
+        if (set === replacedSet || !format?.reads(written)) continue;
         try {
-          format.read(parameters?.entries.payload ?? "", encoding);
+          format.read(parameters?.entries.payload ?? "", encoding, written);
         } catch (error) {
           yield `this code cannot read the payload of the schedule ${name && `"${name}" `}of ${action}: ${error}`;
         }

@@ -46,6 +46,12 @@ export function versionOf(encoding: string): number | undefined {
   return encoding ? JSON.parse(encoding).version : undefined;
 }
 
+/** Returns the oldest version that these encodings name, if any. */
+export function oldestVersionOf(encodings: readonly string[]): number | undefined {
+  const versions = encodings.flatMap((encoding) => versionOf(encoding) ?? []);
+  return versions.length > 0 ? Math.min(...versions) : undefined;
+}
+
 /** Decodes a text. Only dates and bytes are restored; the other types of Python stay as they are in JSON. */
 export function decode(text: string, encoding: string, isTyped = true): unknown {
   const tree: Tree & { text?: boolean } = encoding ? JSON.parse(encoding) : {};

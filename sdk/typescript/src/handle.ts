@@ -58,9 +58,13 @@ export function handleOf<Output, Payload>(
         throw new TypeError("update needs a payload, a delay or scheduledAt");
       }
       const parameters = payload === undefined ? undefined : format.write(payload);
+      const old = parameters && (await job({ signal: options.signal }));
+      if (old && old.action !== format.action) {
+        throw new TypeError(`job ${id} belongs to the action ${old.action}, not to ${format.action}`);
+      }
       // The old payload may have had further parameters that the new one lacks.
-      const old = parameters && (await job({ signal: options.signal })).parameters?.entries;
-      const without = Object.keys(old ?? {}).filter((name) => !Object.hasOwn(parameters ?? {}, name));
+      const names = Object.keys(old?.parameters?.entries ?? {});
+      const without = names.filter((name) => !Object.hasOwn(parameters ?? {}, name));
       await client.retry(id, { ...options, parameters, without, update: true });
     },
   };

@@ -6,6 +6,9 @@ import { refuseUnknown } from "./options.js";
 import type { JobParameters } from "./requests.js";
 import { toParsedJson } from "./values.js";
 
+/** Carries the version of a job that has no other parameter. */
+const VERSION_PARAMETER = "stint_version";
+
 export interface DefinitionOptions<Payload> {
   /** Validates the decoded JSON, before a submission and before the handler. It throws if that is invalid.
    * If it declares the parameter `version`, it also gets the payloads of older versions, and must convert them. */
@@ -23,7 +26,7 @@ export class PayloadFormat<Payload> {
   readonly oldestVersion: number;
 
   constructor(
-    private readonly action: string,
+    readonly action: string,
     private readonly options: DefinitionOptions<Payload>,
   ) {
     refuseUnknown("definition", options, ["parse", "parameters", "version"]);
@@ -40,12 +43,13 @@ export class PayloadFormat<Payload> {
     const own = this.#encode(payload);
     const further = parameterEntries(this.options.parameters?.(payload)).filter(([name]) => name !== "payload");
     const entries = further.map(([name, value]) => [name, encoded(parameterText(name, value), this.version)]);
+    if (!own && entries.length === 0) return { [VERSION_PARAMETER]: encoded(`${this.version}`, this.version) };
     return { ...Object.fromEntries(entries), ...(own && { payload: own }) };
   }
 
   /** Returns the payload that a parameter holds. One without a version counts as current. */
-  read(text: string, encoding: string): Payload {
-    const [{ parse }, version] = [this.options, versionOf(encoding) ?? this.version];
+  read(text: string, encoding: string, version: number = versionOf(encoding) ?? this.version): Payload {
+    const { parse } = this.options;
     if (!this.reads(version)) {
       const hint = version < this.version ? "; to convert it, add parse(payload, version)" : "";
       throw new TypeError(

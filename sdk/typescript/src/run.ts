@@ -1,6 +1,6 @@
 /** The values of one job, which stay the same when its process moves on to another. */
 
-import { versionOf } from "./encoding.js";
+import { oldestVersionOf, versionOf } from "./encoding.js";
 import { kindOf } from "./values.js";
 
 /** The job that a handler is called for. */
@@ -39,8 +39,9 @@ export type Variables = Readonly<Record<string, string | undefined>>;
 /** Returns the run that has these variables. */
 export function runOf(own: Variables, signal: () => AbortSignal): ServedRun {
   const suffix = (name: string) => name.replace(/[^a-zA-Z0-9]/gu, "_").toUpperCase();
+  const encodings = () => Object.keys(own).flatMap((name) => (name.startsWith("STINT_ENCODING_") && own[name]) || []);
   return {
-    version: versionOf(own.STINT_ENCODING_PAYLOAD ?? ""),
+    version: versionOf(own.STINT_ENCODING_PAYLOAD ?? "") ?? oldestVersionOf(encodings()),
     encoding: (name) => own[`STINT_ENCODING_${suffix(name)}`] ?? "",
     id: own.STINT_JOB_ID ?? "",
     action: own.STINT_ACTION ?? "",

@@ -70,7 +70,10 @@ class AsyncHandle(Generic[R]):
             scheduled_at=values.timestamp(scheduled_at),
         )
         if parameters is not None:
-            request.without.extend((await self.job()).parameters.entries.keys() - parameters.keys())
+            job = await self.job()
+            if job.action != self._action.name:
+                raise TypeError(f"job {self.id} belongs to the action {job.action}, not to {self._action.name}")
+            request.without.extend(job.parameters.entries.keys() - parameters.keys())
         await self._client._update(request)
 
     async def _result_of(self, job: v0.Job) -> R:
