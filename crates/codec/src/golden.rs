@@ -145,11 +145,14 @@ fn level_three_features_use_new_fields() {
 
 #[test]
 fn an_update_keeps_its_encoding() {
-    let (at, parameters) = (Timestamp::from_ms(5), Some(stint_core::Parameters::new()));
-    let delay = Some(stint_core::Span::ZERO);
-    let update = Command::Update { job: samples::JOB, parameters, at: Some(at), delay };
+    let (at, empty, job) = (Timestamp::from_ms(5), stint_core::Parameters::new(), samples::JOB);
+    let (delay, replaces) = (Some(stint_core::Span::ZERO), Some(empty.fingerprint()));
+    let (parameters, key) = (Some(empty), Some(job));
+    let update = Command::Update { job, parameters, at: Some(at), delay, replaces, key };
     let bytes = stamp(at, &encode_command(&update)).to_vec();
-    assert_eq!(hex::encode(&bytes), "0805f206180a1030313233343536373839616263646566120018052000");
+    let id = hex::encode(job.to_bytes());
+    let expected = format!("0805f206330a10{id}1200180520002925232284e49cf2cb3210{id}d80a0a");
+    assert_eq!(hex::encode(&bytes), expected);
     assert_eq!(decode_proposal(&bytes), Ok((at, update)));
 }
 

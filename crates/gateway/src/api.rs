@@ -297,7 +297,9 @@ impl Api {
         if let Some(user) = caller.user()
             && caller.parent().is_none()
         {
-            command.set_submitter(user);
+            let is_restricted = caller.view().names_actions()
+                && self.replica.with_state(State::level).supports(stint_core::Feature::LastingWork);
+            command.set_submitter(user, is_restricted);
         }
         let _slot = self.acquire_call_slot(caller).await?;
         self.replica.propose_for(&caller.origin(), command).await

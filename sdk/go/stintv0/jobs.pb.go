@@ -2439,12 +2439,13 @@ type RetryJobRequest struct {
 	unknownFields protoimpl.UnknownFields
 
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// Repeating the call with the same key returns the same new job.
+	// Repeating the call with the same key returns the same job. A key that has changed a waiting job is remembered until
+	// 100,000 more jobs have finished or were retried, dismissed or updated.
 	IdempotencyKey string `protobuf:"bytes,2,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
 	// Also makes it a conflict if the work was canceled or dismissed, or if a later tick has resolved it.
 	Failed bool `protobuf:"varint,3,opt,name=failed,proto3" json:"failed,omitempty"`
-	// Runs this job from the beginning, even if it has succeeded or has a retry. Without it, the call retries the latest
-	// job of that work, and is a conflict if that has succeeded, is running or is already due.
+	// Runs the latest try from the beginning, even if it has succeeded. It must have finished. Without this field, the call
+	// is a conflict if that has succeeded, is running or is already due.
 	Again bool `protobuf:"varint,4,opt,name=again,proto3" json:"again,omitempty"`
 	// Parameters to add or replace. With this or `without`, a job that is waiting for a worker is corrected in place.
 	Parameters *StringMap `protobuf:"bytes,5,opt,name=parameters,proto3" json:"parameters,omitempty"`
@@ -2452,7 +2453,7 @@ type RetryJobRequest struct {
 	Without []string `protobuf:"bytes,6,rep,name=without,proto3" json:"without,omitempty"`
 	// The encodings of `parameters`, as in a submission.
 	Encodings *StringMap `protobuf:"bytes,113,opt,name=encodings,proto3" json:"encodings,omitempty"`
-	// When the work is due. The default is now, but a first try whose parameters are corrected keeps its time.
+	// When the work is due. The default is now, but work that has never run keeps its time if its parameters are corrected.
 	ScheduledAt *timestamppb.Timestamp `protobuf:"bytes,114,opt,name=scheduled_at,json=scheduledAt,proto3" json:"scheduled_at,omitempty"`
 	// The time until the work is due, by the cluster's clock. It excludes `scheduledAt`.
 	Delay string `protobuf:"bytes,115,opt,name=delay,proto3" json:"delay,omitempty"`

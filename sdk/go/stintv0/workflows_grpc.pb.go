@@ -25,7 +25,7 @@ type WorkflowsClient interface {
 	// empty.
 	// GET /api/v0/runs
 	ListRuns(ctx context.Context, in *ListRunsRequest, opts ...grpc.CallOption) (*ListRunsResponse, error)
-	// Starts a new run that adopts the successful steps and items of a finished one, and repeats the rest.
+	// Starts a new run that adopts the successful steps and items of the latest try, and repeats the rest.
 	// POST /api/v0/jobs/{id}/resume
 	ResumeJob(ctx context.Context, in *ResumeJobRequest, opts ...grpc.CallOption) (*Job, error)
 	// Lets an approval step succeed, and returns its job.
@@ -101,7 +101,7 @@ type WorkflowsServer interface {
 	// empty.
 	// GET /api/v0/runs
 	ListRuns(context.Context, *ListRunsRequest) (*ListRunsResponse, error)
-	// Starts a new run that adopts the successful steps and items of a finished one, and repeats the rest.
+	// Starts a new run that adopts the successful steps and items of the latest try, and repeats the rest.
 	// POST /api/v0/jobs/{id}/resume
 	ResumeJob(context.Context, *ResumeJobRequest) (*Job, error)
 	// Lets an approval step succeed, and returns its job.

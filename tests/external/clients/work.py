@@ -10,6 +10,7 @@ Needs python3.
 """
 
 import argparse
+import copy
 import itertools
 import json
 import random
@@ -39,7 +40,14 @@ def model(operation: str, state: str) -> tuple[object, str, int]:
         case "get", _:
             return ("latest", 3), state, 3
         case "tries", _:
-            return [*["deleted" if state == "deleted" else "error"] * 2, STATUS.get(state, state)], state, 3
+            return (
+                [
+                    *["deleted" if state == "deleted" else "error"] * 2,
+                    STATUS.get(state, state),
+                ],
+                state,
+                3,
+            )
         case "wait", _:
             return STATUS.get(final, final), final, 3
         case "result", _:
@@ -49,7 +57,9 @@ def model(operation: str, state: str) -> tuple[object, str, int]:
         case "delete", _:
             return "ok", "deleted", 3
         case "cancel", _:
-            return ("ok", "canceled", 3) if state in UNFINISHED else ("conflict", state, 3)
+            return (
+                ("ok", "canceled", 3) if state in UNFINISHED else ("conflict", state, 3)
+            )
         case _, "deleted":
             return "missing", state, 3
         case "after", _:
@@ -60,13 +70,17 @@ def model(operation: str, state: str) -> tuple[object, str, int]:
             return "ok", "done", 4 if state in UNDONE else 3
         case "retry at", _ if state in [*UNDONE, "waiting"]:
             return "ok", "moved", 4 if state in UNDONE else 3
+        case "again", _ if state not in UNFINISHED:
+            return "ok", "done", 4
         case "update", "waiting":
             return "ok", "moved", 3
         case _:
             return "conflict", state, 3
 
 
-OPERATIONS = ["get", "tries", "wait", "result", "follow", "delete", "cancel", "after", "dismiss", "retry", "retry at"]
+READS = ["get", "tries", "wait", "result", "follow"]
+OPERATIONS = [*READS, "delete", "cancel", "after", "dismiss", "retry", "retry at"]
+HTTP_OPERATIONS = ["update", "again"]
 LATER = "2100-01-01T00:00:00Z"
 TIMEOUT_SECONDS = 30
 JOBS_FILE = """
@@ -86,6 +100,25 @@ printf answer > "$STINT_RESULT"
 [actions.flow.steps]
 first.action = "noop"
 second.action = "noop"
+
+[actions.gated]
+shell = 'test -e "$STINT_PARAM_GATE"'
+
+[actions.hourly]
+retries = 3
+backoff = "1h"
+shell = "false"
+
+[actions.pipeline]
+steps.first = { action = "gated", parameters = { gate = "{param:gate}" } }
+steps.second = { action = "noop", after = "first" }
+
+[actions.parent]
+children = true
+shell = '''
+printf %s "$STINT_TOKEN" > "$STINT_PARAM_GATE.new" && mv "$STINT_PARAM_GATE.new" "$STINT_PARAM_GATE.token"
+sleep 60
+'''
 """
 
 
@@ -99,9 +132,16 @@ class Work:
 
     @classmethod
     def create(cls, cluster: Cluster, state: str, gate: Path) -> "Work":
-        job = cluster.call("/jobs", {"action": "work", "parameters": {"state": state, "gate": str(gate)}})
+        job = cluster.call(
+            "/jobs",
+            {"action": "work", "parameters": {"state": state, "gate": str(gate)}},
+        )
         work = cls(cluster, job["id"], gate)
-        reached = {"canceled": "waiting", "deleted": "waiting", "dismissed": "failed"}.get(state, state)
+        reached = {
+            "canceled": "waiting",
+            "deleted": "waiting",
+            "dismissed": "failed",
+        }.get(state, state)
         work.reach(reached, 3)
         last = work.tries()[-1]["id"]
         if state == "running":
@@ -110,8 +150,24 @@ class Work:
             for job in reversed(work.tries()):
                 cluster.call(f"/jobs/{job['id']}", method="DELETE")
         elif state != reached:
-            cluster.call(f"/jobs/{last}/{'cancel' if state == 'canceled' else 'dismiss'}", method="POST")
+            cluster.call(
+                f"/jobs/{last}/{'cancel' if state == 'canceled' else 'dismiss'}",
+                method="POST",
+            )
         return work
+
+    @classmethod
+    def submit(
+        cls, cluster: Cluster, action: str, gate: Path, **fields: object
+    ) -> "Work":
+        job = cluster.call(
+            "/jobs", {"action": action, "parameters": {"gate": str(gate)}, **fields}
+        )
+        return cls(cluster, job["id"], gate)
+
+    def wait(self) -> Any:
+        """Returns the status with which the work ends."""
+        return http(self.cluster, "wait", self.first)
 
     def tries(self) -> list[Any]:
         jobs = [self.cluster.call(f"/jobs/{self.first}")]
@@ -123,21 +179,40 @@ class Work:
         tries = self.tries()
         last = tries[-1]
         if last["status"] == "deleted":
-            return "deleted" if all(it["status"] == "deleted" for it in tries) else "partly deleted", len(tries)
-        state = {"error": "failed", "cancel": "canceled"}.get(last["status"], last["status"])
-        state = "dismissed" if last.get("dismissed") else "moved" if last["scheduledAt"] == LATER else state
+            return "deleted" if all(
+                it["status"] == "deleted" for it in tries
+            ) else "partly deleted", len(tries)
+        state = {"error": "failed", "cancel": "canceled"}.get(
+            last["status"], last["status"]
+        )
+        state = (
+            "dismissed"
+            if last.get("dismissed")
+            else "moved"
+            if last["scheduledAt"] == LATER
+            else state
+        )
         return state, len(tries)
 
     def reach(self, state: str, tries: int) -> None:
         try:
-            wait_until(state, lambda: self.observe() == (state, tries), seconds=TIMEOUT_SECONDS, pause=0.1)
+            wait_until(
+                state,
+                lambda: self.observe() == (state, tries),
+                seconds=TIMEOUT_SECONDS,
+                pause=0.1,
+            )
         except RuntimeError:
-            raise AssertionError(f"the work is {self.observe()}, expected {(state, tries)}") from None
+            raise AssertionError(
+                f"the work is {self.observe()}, expected {(state, tries)}"
+            ) from None
 
     def release(self) -> None:
         """Lets the work succeed, by the id of its last try."""
         self.gate.touch()
-        if (last := self.tries()[-1])["status"] != "running" and last["status"] != "done":
+        if (last := self.tries()[-1])["status"] != "running" and last[
+            "status"
+        ] != "done":
             self.cluster.call(f"/jobs/{last['id']}/retry", method="POST")
 
 
@@ -147,19 +222,32 @@ def lines_of(url: str) -> list[str]:
 
 
 def http(cluster: Cluster, operation: str, id: str) -> Any:
-    path, waited = f"/jobs/{id}", f"/jobs/{id}?followRetries=true&wait={TIMEOUT_SECONDS}s"
+    path, waited = (
+        f"/jobs/{id}",
+        f"/jobs/{id}?followRetries=true&wait={TIMEOUT_SECONDS}s",
+    )
     calls: dict[str, Callable[[], object]] = {
         "get": lambda: cluster.call(path),
-        "tries": lambda: [it["status"] for it in cluster.call(f"{path}/attempts").get("tries", [])],
+        "tries": lambda: [
+            it["status"] for it in cluster.call(f"{path}/attempts").get("tries", [])
+        ],
         "wait": lambda: cluster.call(waited)["status"],
         "result": lambda: cluster.call(waited).get("result"),
-        "follow": lambda: lines_of(f"{cluster.replicas[0].url}/api/v0{path}/logs?stream=true&followRetries=true"),
+        "follow": lambda: lines_of(
+            f"{cluster.replicas[0].url}/api/v0{path}/logs?stream=true&followRetries=true"
+        ),
         "after": lambda: cluster.call("/jobs", {"action": "noop", "after": [id]})["id"],
     }
     try:
         if operation in calls:
             return calls[operation]()
-        route = {"delete": "", "retry at": "/retry", "update": "/retry?update=true"}.get(operation, f"/{operation}")
+        routes = {
+            "delete": "",
+            "retry at": "/retry",
+            "update": "/retry?update=true",
+            "again": "/retry?again=true",
+        }
+        route = routes.get(operation, f"/{operation}")
         body = {"scheduledAt": LATER} if operation in ("retry at", "update") else None
         cluster.call(path + route, body, method="POST" if route else "DELETE")
     except urllib.error.HTTPError as error:
@@ -175,28 +263,47 @@ def command_line(cluster: Cluster, operation: str, id: str) -> Any:
         "after": ["submit", "noop", "--after", id],
         "retry at": ["retry", id, "--at", LATER],
     }.get(operation, [operation, id])
-    command = cluster.command("--output=json", f"--timeout={TIMEOUT_SECONDS}s", "job", *arguments)
-    done = subprocess.run(command, capture_output=True, text=True, env=ENVIRONMENT, check=False)
+    command = cluster.command(
+        "--output=json", f"--timeout={TIMEOUT_SECONDS}s", "job", *arguments
+    )
+    done = subprocess.run(
+        command, capture_output=True, text=True, env=ENVIRONMENT, check=False
+    )
     if done.returncode != 0 and operation not in ("wait", "result"):
-        is_conflict = "nothing was changed" in done.stderr or "has already finished" in done.stderr
-        return "missing" if "no such job" in done.stderr else "conflict" if is_conflict else done.stderr
+        is_conflict = (
+            "nothing was changed" in done.stderr
+            or "has already finished" in done.stderr
+        )
+        return (
+            "missing"
+            if "no such job" in done.stderr
+            else "conflict"
+            if is_conflict
+            else done.stderr
+        )
     if operation == "follow":
         return [json.loads(line)["data"] for line in done.stdout.splitlines()]
     answer = json.loads(done.stdout or "{}")
     if operation in ("wait", "result"):
-        assert (done.returncode == 0) == (answer["status"] == "done"), f"exit code {done.returncode} for {answer}"
+        assert (done.returncode == 0) == (answer["status"] == "done"), (
+            f"exit code {done.returncode} for {answer}"
+        )
     tries = [it["status"] for it in answer.get("tries", [])]
     answers = {"get": answer, "tries": tries, "after": answer.get("id")}
-    return (answers | {"wait": answer.get("status"), "result": answer.get("result")}).get(operation, "ok")
+    return (
+        answers | {"wait": answer.get("status"), "result": answer.get("result")}
+    ).get(operation, "ok")
 
 
 Interface = Callable[[Cluster, str, str], Any]
 
 
-def perform(work: Work, state: str, operation: str, position: int, interface: Interface) -> object:
+def perform(
+    work: Work, state: str, operation: str, position: int, interface: Interface
+) -> object:
     """Returns the answer to an operation, in the terms of the model."""
     ids = [it["id"] for it in work.tries()]
-    if operation == "retry" and state != "running":
+    if operation in ("retry", "again") and state != "running":
         work.gate.touch()
     with ThreadPoolExecutor(1) as pool:
         call = pool.submit(interface, work.cluster, operation, ids[position])
@@ -204,23 +311,52 @@ def perform(work: Work, state: str, operation: str, position: int, interface: In
             work.release()
         answer = call.result()
     if operation == "get":
-        assert answer["id"] == ids[position], "a plain read returns the try that it names"
+        assert answer["id"] == ids[position], (
+            "a plain read returns the try that it names"
+        )
         return "latest", ids.index(answer.get("latestID") or answer["id"]) + 1
     if operation == "follow":
         lines = [line for line in answer if line.startswith("try ")]
-        assert lines == [f"try {number}" for number in range(position + 1, position + 1 + len(lines))], lines
+        assert lines == [
+            f"try {number}" for number in range(position + 1, position + 1 + len(lines))
+        ], lines
         # The try that was canceled has no output.
-        return "try 2" if (state, position, lines) == ("canceled", 2, []) else lines[-1] if lines else None
+        return (
+            "try 2"
+            if (state, position, lines) == ("canceled", 2, [])
+            else lines[-1]
+            if lines
+            else None
+        )
     if operation == "after" and answer != "missing":
         dependant = Work(work.cluster, answer, work.gate)
         work.release()
-        wait_until("the dependant", lambda: dependant.observe()[0] == "done", seconds=TIMEOUT_SECONDS, pause=0.1)
-        started, ended = dependant.tries()[-1]["attempts"][0], work.tries()[-1]["attempts"][0]
-        return "ran last" if started["lease"] > ended["lease"] and ended["exitCode"] == 0 else "ran early"
+        wait_until(
+            "the dependant",
+            lambda: dependant.observe()[0] == "done",
+            seconds=TIMEOUT_SECONDS,
+            pause=0.1,
+        )
+        started, ended = (
+            dependant.tries()[-1]["attempts"][0],
+            work.tries()[-1]["attempts"][0],
+        )
+        return (
+            "ran last"
+            if started["lease"] > ended["lease"] and ended["exitCode"] == 0
+            else "ran early"
+        )
     return answer
 
 
-def check(cluster: Cluster, number: int, state: str, operation: str, position: int, interface: Interface) -> str:
+def check(
+    cluster: Cluster,
+    number: int,
+    state: str,
+    operation: str,
+    position: int,
+    interface: Interface,
+) -> str:
     """Runs one case, and returns how it differs from the model."""
     work = Work.create(cluster, state, cluster.directory / f"gate-{number}")
     expected, *after = model(operation, state)
@@ -237,61 +373,206 @@ def check(cluster: Cluster, number: int, state: str, operation: str, position: i
 
 def dependants_return_in_order(cluster: Cluster) -> None:
     """Retries the two predecessors of a chain one after the other. A canceled dependant stays canceled."""
-    works = [Work.create(cluster, "failed", cluster.directory / f"chain-{number}") for number in range(2)]
+    works = [
+        Work.create(cluster, "failed", cluster.directory / f"chain-{number}")
+        for number in range(2)
+    ]
 
     def after(action: str, *others: Work) -> Work:
-        job = cluster.call("/jobs", {"action": action, "after": [it.first for it in others]})
+        job = cluster.call(
+            "/jobs", {"action": action, "after": [it.first for it in others]}
+        )
         return Work(cluster, job["id"], works[0].gate)
 
     middle, withdrawn = after("flow", *works), after("noop", works[0])
     last = after("noop", middle)
-    assert [http(cluster, "retry", it.first) for it in (middle, last)] == ["conflict"] * 2
+    assert [http(cluster, "retry", it.first) for it in (middle, last)] == [
+        "conflict"
+    ] * 2
     assert http(cluster, "cancel", withdrawn.first) == "ok"
     for work in sorted(works, key=lambda it: it.tries()[-1]["id"]):
         assert last.observe()[0] != "done"
         work.release()
         work.reach("done", 4)
-    wait_until("the chain", lambda: last.observe()[0] == "done", seconds=TIMEOUT_SECONDS, pause=0.1)
+    wait_until(
+        "the chain",
+        lambda: last.observe()[0] == "done",
+        seconds=TIMEOUT_SECONDS,
+        pause=0.1,
+    )
     assert [it["status"] for it in middle.tries() + last.tries()].count("done") == 2
     assert withdrawn.observe() == ("dismissed", 1)
 
 
 def a_unique_key_starts_a_delayed_workflow(cluster: Cluster) -> None:
-    first = cluster.call("/jobs", {"action": "flow", "uniqueKey": "a", "scheduledAt": LATER})["id"]
-    job = cluster.call(f"/jobs?wait={TIMEOUT_SECONDS}s", {"action": "flow", "uniqueKey": "a"})
+    first = cluster.call(
+        "/jobs", {"action": "flow", "uniqueKey": "a", "scheduledAt": LATER}
+    )["id"]
+    job = cluster.call(
+        f"/jobs?wait={TIMEOUT_SECONDS}s", {"action": "flow", "uniqueKey": "a"}
+    )
     assert (job["id"], job["status"]) == (first, "done"), job
 
 
-def retention_keeps_the_ids_of_unfinished_work(cluster: Cluster) -> None:
-    waiting, done = (Work.create(cluster, state, cluster.directory / state) for state in ("waiting", "done"))
-    cluster.call("/meta/settings", {"jobHistoryCompactionEnabled": True, "jobHistoryMaxAge": "1ms"})
+def dependants_return_with_the_retry(cluster: Cluster) -> None:
+    """They keep their time through a correction, and leave their work to a job that has taken their unique key."""
+    gate = cluster.directory / "return"
+    charge = Work.submit(cluster, "gated", gate)
+    ship, late, unique = (
+        Work.submit(cluster, "gated", gate, after=[charge.first], **fields)
+        for fields in ({}, {"scheduledAt": LATER}, {"uniqueKey": "order"})
+    )
+    assert [it.wait() for it in (ship, late, unique)] == ["cancel"] * 3
+    Work.submit(cluster, "gated", gate, uniqueKey="order", scheduledAt=LATER)
+    assert http(cluster, "dismiss", charge.first) == "ok"
+    charge.release()
+    assert ship.wait() == "done"
+    unique.reach("dismissed", 1)
+    cluster.call(f"/jobs/{late.first}/retry", {"parameters": {"address": "new"}})
+    assert late.observe() == ("moved", 2)
+
+
+def the_first_id_resumes_a_run(cluster: Cluster) -> None:
+    """The dependant of a step that never ran returns each time."""
+    run = Work.submit(cluster, "pipeline", cluster.directory / "resume")
+    step = cluster.call(f"/jobs/{run.first}/steps")["steps"][1]["jobID"]
+    dependant = Work.submit(cluster, "gated", run.gate, after=[step])
+    assert (run.wait(), dependant.wait()) == ("error", "cancel")
+    cluster.call(f"/jobs/{run.first}/resume", {})
+    assert (run.wait(), dependant.wait()) == ("error", "cancel")
+    run.gate.touch()
+    cluster.call(f"/jobs/{run.first}/resume", {})
+    assert (run.wait(), dependant.wait(), len(run.tries())) == ("done", "done", 3)
+
+
+def a_keyed_retry_moves_one_try(cluster: Cluster) -> None:
+    work = Work.submit(cluster, "hourly", cluster.directory / "keyed")
+    work.reach("waiting", 2)
+    for _ in range(2):
+        assert (
+            cluster.call(f"/jobs/{work.first}/retry", {}, key="once")["id"]
+            == work.tries()[1]["id"]
+        )
+        work.reach("waiting", 3)
+
+
+def simultaneous_corrections_all_apply(cluster: Cluster) -> None:
+    work = Work.submit(
+        cluster, "gated", cluster.directory / "corrected", scheduledAt=LATER
+    )
+    names = list("abcdefgh")
+    with ThreadPoolExecutor(len(names)) as pool:
+        list(
+            pool.map(
+                lambda name: cluster.call(
+                    f"/jobs/{work.first}/retry", {"parameters": {name: "1"}}
+                ),
+                names,
+            )
+        )
+    assert set(work.tries()[0]["parameters"]) == {*names, "gate"}
+
+
+def a_parent_controls_its_returned_child(cluster: Cluster) -> None:
+    gate = cluster.directory / "family"
+    parent, stranger = (
+        Work.submit(cluster, "parent", gate),
+        Work.submit(cluster, "gated", gate, scheduledAt=LATER),
+    )
+    wait_until("its token", gate.with_suffix(".token").exists)
+    as_parent = copy.copy(cluster)
+    as_parent.replicas = [copy.copy(cluster.replicas[0])]
+    as_parent.replicas[0].token = gate.with_suffix(".token").read_text()
+    charge = Work(cluster, Work.submit(as_parent, "gated", gate).first, gate)
+    ship = Work(
+        cluster, Work.submit(as_parent, "gated", gate, after=[charge.first]).first, gate
+    )
+    assert ship.wait() == "cancel"
+    assert http(cluster, "retry at", charge.first) == "ok"
+    assert [http(as_parent, "update", it.first) for it in (ship, stranger, parent)] == [
+        "ok",
+        403,
+        403,
+    ]
+    assert [
+        http(as_parent, operation, ship.first) for operation in ("retry", "again")
+    ] == [403, 403]
+    assert ship.observe() == ("moved", 2)
+    assert http(cluster, "cancel", parent.first) == "ok"
+    assert ship.wait() == "cancel"
+
+
+def retention_keeps_the_ids_of_open_work(cluster: Cluster) -> None:
+    """The second pass finds out that work which the first has kept has ended."""
+    works = [
+        Work.create(cluster, state, cluster.directory / state)
+        for state in ("waiting", "failed", "done")
+    ]
+    cluster.call(
+        "/meta/settings",
+        {"jobHistoryCompactionEnabled": True, "jobHistoryMaxAge": "1ms"},
+    )
     cluster.cli("job", "submit", "onlinegc_joblogs", "--wait")
-    assert [http(cluster, "cancel", it.first) for it in (waiting, done)] == ["ok", "missing"]
+    assert [http(cluster, "cancel", it.first) for it in works] == [
+        "ok",
+        "conflict",
+        "missing",
+    ]
+    assert http(cluster, "dismiss", works[1].first) == "ok"
+    cluster.cli("job", "submit", "onlinegc_joblogs", "--wait")
+    assert [http(cluster, "cancel", it.first) for it in works] == [
+        "conflict",
+        "missing",
+        "missing",
+    ]
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("program")
     parser.add_argument("--all", action="store_true")
     parser.add_argument("--seed", type=int, default=1)
     options = parser.parse_args()
     chance = random.Random(options.seed)
     cases: list[tuple[str, str, int, Interface]] = []
-    for state, operation in itertools.product(STATES, [*OPERATIONS, "update"]):
-        interfaces: list[Interface] = [http, command_line] if operation in OPERATIONS else [http]
+    for state, operation in itertools.product(STATES, [*OPERATIONS, *HTTP_OPERATIONS]):
+        interfaces: list[Interface] = (
+            [http, command_line] if operation in OPERATIONS else [http]
+        )
         ways = list(itertools.product(range(3), interfaces))
-        cases += [(state, operation, *way) for way in (ways if options.all else [chance.choice(ways)])]
-    with Cluster(str(Path(options.program).resolve()), size=1, settings=["worker.require_isolation=false"]) as cluster:
+        cases += [
+            (state, operation, *way)
+            for way in (ways if options.all else [chance.choice(ways)])
+        ]
+    with Cluster(
+        str(Path(options.program).resolve()),
+        size=1,
+        settings=["worker.require_isolation=false"],
+    ) as cluster:
         cluster.apply(JOBS_FILE)
         with ThreadPoolExecutor(8) as pool:
-            outcomes = pool.map(lambda numbered: check(cluster, numbered[0], *numbered[1]), enumerate(cases))
+            outcomes = pool.map(
+                lambda numbered: check(cluster, numbered[0], *numbered[1]),
+                enumerate(cases),
+            )
             failures = [outcome for outcome in outcomes if outcome]
-        print(*failures, f"seed {options.seed}: {len(failures)} of {len(cases)} cases differ from the model", sep="\n")
+        print(
+            *failures,
+            f"seed {options.seed}: {len(failures)} of {len(cases)} cases differ from the model",
+            sep="\n",
+        )
         if failures:
             sys.exit(1)
         dependants_return_in_order(cluster)
         a_unique_key_starts_a_delayed_workflow(cluster)
-        retention_keeps_the_ids_of_unfinished_work(cluster)
+        dependants_return_with_the_retry(cluster)
+        the_first_id_resumes_a_run(cluster)
+        a_keyed_retry_moves_one_try(cluster)
+        simultaneous_corrections_all_apply(cluster)
+        a_parent_controls_its_returned_child(cluster)
+        retention_keeps_the_ids_of_open_work(cluster)
 
 
 if __name__ == "__main__":

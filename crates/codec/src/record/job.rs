@@ -26,7 +26,7 @@ record! {
         origin,
         extra,
     }
-    NewJobExtra => SubmitExtra { delay: delay_ms, is_only_retry, trace, submitted_by, submitter }
+    NewJobExtra => SubmitExtra { delay: delay_ms, is_only_retry, trace, submitted_by, submitter, is_restricted, returns_to }
     TraceContext => TraceContext { parent, state }
     Job => Job {
         id,

@@ -29,7 +29,7 @@ fn request() -> NewMaintenance {
 
 pub(crate) fn commands() -> Vec<(&'static str, Command)> {
     let mut submit = Command::Submit(NewJob::new(super::JOB, 300, super::spec()));
-    submit.set_submitter("ann");
+    submit.set_submitter("ann", false);
     vec![
         ("start", Command::StartMaintenance(Box::new(request()))),
         ("end", Command::EndMaintenance { id: ID }),

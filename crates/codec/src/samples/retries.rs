@@ -20,6 +20,8 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
     let finish = |cause| Command::Finish { worker, epoch, runs: vec![exit(cause)] };
     let new = NewJob::new(JOB, 3, JobSpec::of("receipt"));
     let extra = NewJobExtra {
+        is_restricted: false,
+        returns_to: None,
         delay: Some(DELAY),
         trace: Some(trace()),
         submitted_by: Some(JOB),

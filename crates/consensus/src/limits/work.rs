@@ -5,6 +5,9 @@ use std::time::Duration;
 /// The most retries that are followed to find the latest try of some work: ten rounds of automatic ones.
 pub(crate) const TRIES_MAX: usize = 10_000;
 
+/// The earlier tries that retention keeps: five for each unresolved job. Remembering that many takes about 60 MB.
+pub(crate) const KEPT_TRIES_MAX: usize = 1_000_000;
+
 /// The canceled dependants that one round finds in the state, and those of them that it reads and retries at once.
 pub(crate) const DEPENDANTS_SCANNED_MAX: usize = 4_096;
 pub(crate) const DEPENDANTS_RETRIED_MAX: usize = 32;

@@ -5,7 +5,8 @@
 //! run that resumes it, which has adopted its steps.
 //!
 //! Unresolved work stays, with its children, which its retry need not repeat if they have succeeded. The earlier tries
-//! of unfinished work stay too, because callers know the work by their ids.
+//! of such work and of unfinished work stay too, because callers know the work by their ids. They are read once, and then
+//! remembered for as long as their latest try stays the same.
 //!
 //! The limit on the count passes over the jobs of a team that is within its reserve. Those collect at the start of
 //! history, so a batch remembers where they end.
@@ -13,7 +14,7 @@
 //! One batch is selected at a time. Other callers wait without a thread, and only briefly: a remote worker retries a
 //! slow step, and its abandoned calls would otherwise pile up faster than the replica can answer them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stint_core::{Job, JobId, Retention, Status, Timestamp};
@@ -21,11 +22,11 @@ use stint_storage::{Oldest, StateStore};
 
 use crate::apply::applied::Applied;
 use crate::error::Error;
-use crate::limits::{COMPACTION_WAIT_MAX, TRIES_MAX};
+use crate::limits::{COMPACTION_WAIT_MAX, KEPT_TRIES_MAX, TRIES_MAX};
 use crate::replica::Replica;
 use crate::replica::quotas::history_beyond_reserve;
 use crate::replica::runs::find_job;
-use crate::requests::handle::ReservedPrefix;
+use crate::requests::handle::{KeptHistory, ReservedPrefix};
 use crate::requests::read::decoded;
 
 /// A batch of jobs to remove from history.
@@ -47,8 +48,8 @@ impl Replica {
     /// Fails with [`Error::Unavailable`] if other callers take too long.
     pub async fn outdated(&self, by: Retention, limit: usize) -> Result<CompactionBatch, Error> {
         let requests = self.requests();
-        let prefix = Arc::clone(&requests.reserved_prefix).lock_owned();
-        let mut prefix = tokio::time::timeout(COMPACTION_WAIT_MAX, prefix).await.map_err(|_| {
+        let kept = Arc::clone(&requests.kept_history).lock_owned();
+        let mut kept = tokio::time::timeout(COMPACTION_WAIT_MAX, kept).await.map_err(|_| {
             Error::Unavailable("the replica is busy with another compaction step".to_owned())
         })?;
         requests.node.flush_history().await?;
@@ -57,7 +58,7 @@ impl Replica {
         let now = now.min(requests.node.clock.now().unwrap_or(now));
         let state = requests.node.applied.store().state.clone();
         let found = self.read_local(move |applied| {
-            let mut ids = select_jobs(applied, &by, now, limit, &mut prefix)?;
+            let mut ids = select_jobs(applied, &by, now, limit, &mut kept)?;
             let jobs = ids.len();
             ids.extend(select(&state.oldest_tombstones(limit - jobs)?, &by, now));
             let records = records(&state, &ids)?;
@@ -84,9 +85,11 @@ fn select_jobs(
     by: &Retention,
     now: Timestamp,
     limit: usize,
-    prefix: &mut Option<ReservedPrefix>,
+    KeptHistory { prefix, tries }: &mut KeptHistory,
 ) -> Result<Vec<[u8; 16]>, Error> {
-    let mut runs = WorkflowRuns { applied, statuses: BTreeMap::new(), unfinished: BTreeMap::new() };
+    tries.retain(|_, latest| is_open(applied, *latest));
+    let mut runs =
+        WorkflowRuns { applied, statuses: BTreeMap::new(), tries, closed: BTreeSet::new() };
     let declared_number = applied.read().state.declared_number();
     let is_too_old = |at| by.is_too_old(Timestamp::from_ms(at), now);
     let oldest = applied.store().state.oldest(1)?;
@@ -106,7 +109,8 @@ fn select_jobs(
         for end in &page.first {
             let id = JobId::from_bytes(end.id);
             // Every batch passes all the unresolved work, so avoid reading it.
-            if beyond.is_empty() && runs.is_unresolved(id) && (surplus > 0 || is_too_old(end.at)) {
+            let is_kept = runs.is_unresolved(id) || runs.tries.contains_key(&id);
+            if beyond.is_empty() && is_kept && (surplus > 0 || is_too_old(end.at)) {
                 surplus = surplus.saturating_sub(1);
                 is_in_prefix = false;
                 continue;
@@ -147,8 +151,10 @@ struct WorkflowRuns<'a> {
     applied: &'a Applied,
     /// The status of each outermost run that was looked up, or `None` if the run is gone.
     statuses: BTreeMap<JobId, Option<Status>>,
-    /// Whether the work of each retry that was looked up is unfinished.
-    unfinished: BTreeMap<JobId, bool>,
+    /// See [`KeptHistory::tries`].
+    tries: &'a mut BTreeMap<JobId, JobId>,
+    /// The tries that were looked up, and that their work does not keep.
+    closed: BTreeSet<JobId>,
 }
 
 impl WorkflowRuns<'_> {
@@ -161,10 +167,7 @@ impl WorkflowRuns<'_> {
         {
             return Ok(false);
         }
-        if is_outdated
-            && job.status != Status::Done
-            && self.is_unfinished(job.extra().retried_by)?
-        {
+        if is_outdated && self.is_try_of_open_work(job)? {
             return Ok(false);
         }
         let Some(next) =
@@ -176,21 +179,28 @@ impl WorkflowRuns<'_> {
         Ok(!next.is_some_and(|next| next.workflow_run().is_some_and(|run| run.is_resumed)))
     }
 
-    /// Checks whether a retry, or a later try of its work, is unfinished.
-    fn is_unfinished(&mut self, mut retry: Option<JobId>) -> Result<bool, Error> {
-        let (mut tries, mut is_unfinished) = (Vec::new(), false);
-        while let Some(id) = retry.filter(|_| tries.len() < TRIES_MAX) {
-            if let Some(known) = self.unfinished.get(&id) {
-                is_unfinished = *known;
+    /// Checks whether a later try of a job's work is unfinished or unresolved, and remembers the tries in between.
+    fn is_try_of_open_work(&mut self, job: &Job) -> Result<bool, Error> {
+        if self.tries.contains_key(&job.id) {
+            return Ok(true);
+        }
+        let retry_of = |job: &Job| job.extra().retried_by.filter(|_| job.status != Status::Done);
+        let (mut earlier, mut next) = (Vec::new(), retry_of(job));
+        while let Some(id) =
+            next.filter(|id| earlier.len() < TRIES_MAX && !self.closed.contains(id))
+        {
+            if self.tries.len() >= KEPT_TRIES_MAX {
                 break;
             }
-            let Some(job) = find_job(self.applied, id)? else { break };
-            tries.push(id);
-            is_unfinished = !job.is_finished();
-            retry = job.extra().retried_by.filter(|_| job.status != Status::Done);
+            if is_open(self.applied, id) {
+                self.tries.extend(earlier.into_iter().chain([job.id]).map(|one| (one, id)));
+                return Ok(true);
+            }
+            earlier.push(id);
+            next = find_job(self.applied, id)?.and_then(|job| retry_of(&job));
         }
-        self.unfinished.extend(tries.into_iter().map(|id| (id, is_unfinished)));
-        Ok(is_unfinished)
+        self.closed.extend(earlier);
+        Ok(false)
     }
 
     fn is_unresolved(&self, job: JobId) -> bool {
@@ -205,6 +215,12 @@ impl WorkflowRuns<'_> {
         self.statuses.insert(run, status);
         Ok(status)
     }
+}
+
+/// Checks whether a job is unfinished or unresolved.
+fn is_open(applied: &Applied, id: JobId) -> bool {
+    let state = &applied.read().state;
+    state.job(id).is_some() || state.unresolved_cause(id).is_some()
 }
 
 /// Returns the oldest jobs that exceed the count or age limit.

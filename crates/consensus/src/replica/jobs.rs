@@ -31,6 +31,11 @@ impl Replica {
         self.requests().next_try(job).await
     }
 
+    /// Retries the first jobs that the failure of `retried` has canceled. The leader does the rest.
+    pub async fn return_dependants(&self, retried: &Job) -> Result<(), Error> {
+        self.requests().return_dependants(retried).await
+    }
+
     /// Returns the latest tries and outcomes of the predecessors of a job that was never released.
     pub async fn predecessors(&self, job: &Job) -> Result<Option<After>, Error> {
         self.requests().predecessors(job).await

@@ -34,12 +34,20 @@ pub(crate) struct Requests {
     pub(crate) memory: Gauge,
     /// The bytes that each team stores, and when they were measured.
     pub(super) storage: Mutex<BTreeMap<TeamName, (u64, Instant)>>,
-    /// The start of history that compaction need not read again. A step holds the lock while it selects its jobs.
-    pub(crate) reserved_prefix: Arc<tokio::sync::Mutex<Option<ReservedPrefix>>>,
+    /// The part of history that compaction need not read again. A step holds the lock while it selects its jobs.
+    pub(crate) kept_history: Arc<tokio::sync::Mutex<KeptHistory>>,
     /// The latency of proposals that got a reply or a refusal.
     pub(crate) proposals: LatencyHistogram,
     /// The number of proposals that ended in an error.
     pub(crate) proposals_failed: Counter,
+}
+
+/// The jobs that earlier steps of compaction have read and kept.
+#[derive(Default)]
+pub(crate) struct KeptHistory {
+    pub(crate) prefix: Option<ReservedPrefix>,
+    /// The earlier tries of unfinished or unresolved work, each with the latest.
+    pub(crate) tries: BTreeMap<JobId, JobId>,
 }
 
 /// The oldest jobs in history, as far as all of them are within the reserve of their owners.
@@ -111,7 +119,7 @@ impl Requests {
             job_lookups,
             memory: Gauge::new(memory),
             storage: Mutex::default(),
-            reserved_prefix: Arc::default(),
+            kept_history: Arc::default(),
             proposals: LatencyHistogram::default(),
             proposals_failed: Counter::default(),
         };

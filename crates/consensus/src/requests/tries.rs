@@ -1,11 +1,15 @@
-//! Follows a piece of work from one try to the next, in the entries that this replica has applied.
+//! Follows a piece of work from one try to the next, in the entries that this replica has applied, and brings
+//! back the jobs that its failure has canceled.
 
 use std::sync::Arc;
 
-use stint_core::{After, Conclusion, Job, JobId, Status};
+use stint_core::{
+    After, Bulk, Command, Conclusion, Job, JobId, NewJob, NewJobExtra, Refusal, Reply, Start,
+    Status,
+};
 
 use crate::error::Error;
-use crate::limits::TRIES_MAX;
+use crate::limits::{DEPENDANTS_RETRIED_MAX, TRIES_MAX};
 use crate::requests::handle::Requests;
 use crate::requests::read::decoded;
 
@@ -40,9 +44,106 @@ impl Requests {
                     (one.job, one.conclusion) =
                         (job.id, job.is_finished().then(|| job.conclusion()));
                 }
-                next = self.next_try(&job).await?;
+                next = match self.next_try(&job).await? {
+                    None => self.step_in_next_run(&job).await?,
+                    retry @ Some(_) => retry,
+                };
             }
         }
         Ok(Some(after))
+    }
+
+    /// Returns the job of the same step in the retry of a step's run.
+    async fn step_in_next_run(&self, job: &Job) -> Result<Option<Arc<Job>>, Error> {
+        let Some(link) =
+            job.step().filter(|link| link.item.is_none() && job.status != Status::Done)
+        else {
+            return Ok(None);
+        };
+        let Some(run) = self.applied_job(link.run).await? else { return Ok(None) };
+        let Some(next) = self.next_try(&run).await? else { return Ok(None) };
+        let id = next
+            .workflow_run()
+            .and_then(|run| Some(run.steps.get(run.workflow.position(&link.name)?)?.job));
+        let Some(id) = id.filter(|id| *id != job.id) else { return Ok(None) };
+        self.applied_job(id).await
+    }
+
+    /// Retries the first jobs that the failure of `retried` has canceled, directly or not. The leader does the rest.
+    pub(crate) async fn return_dependants(&self, retried: &Job) -> Result<(), Error> {
+        let steps = retried.workflow_run().into_iter().flat_map(|run| &run.steps);
+        let mut failed: Vec<_> = steps.map(|step| step.job).chain([retried.id]).collect();
+        let mut left = DEPENDANTS_RETRIED_MAX;
+        while let Some(job) = failed.pop() {
+            let ids: Vec<_> = {
+                let state = &self.node.applied.read().state;
+                let all = state.undone_dependants(Some((job, JobId::from_bytes([0; 16]))));
+                all.take_while(|(of, _)| *of == job).map(|(_, id)| id).take(left).collect()
+            };
+            left -= ids.len();
+            for id in ids {
+                // The leader may have been faster.
+                if self.retry_dependant(id).await?
+                    || self.node.applied.read().state.unresolved_cause(id).is_none()
+                {
+                    failed.push(id);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Submits the retry of a dependant, which waits for the latest tries of its predecessors. Returns whether it did.
+    pub(crate) async fn retry_dependant(&self, id: JobId) -> Result<bool, Error> {
+        let sequence = self.node.applied.read().state.sequence();
+        let Some(job) = self.applied_job(id).await? else { return Ok(false) };
+        let parent = match job.extra().parent {
+            Some(parent) => self.applied_job(parent).await?,
+            None => None,
+        };
+        // The retry of a parent submits its children itself.
+        if parent.as_ref().is_some_and(|parent| parent.extra().retried_by.is_some()) {
+            return Ok(false);
+        }
+        let Some(after) = self.predecessors(&job).await? else { return Ok(false) };
+        let new = {
+            let state = &self.node.applied.read().state;
+            // Another unresolved predecessor cancels the retry too, which then returns with that one.
+            if after.failures().any(|failed| state.unresolved_cause(failed).is_none())
+                || job.policy.expires_at.is_some_and(|at| at <= state.now())
+                || state.unresolved_cause(id).is_none()
+            {
+                return Ok(false);
+            }
+            let extra = NewJobExtra {
+                is_only_retry: true,
+                submitter: job.submitter.clone(),
+                submitted_by: job.extra().submitted_by,
+                trace: job.extra().trace.clone(),
+                returns_to: parent.filter(|it| !it.is_finished()).map(|it| it.id),
+                ..NewJobExtra::default()
+            };
+            NewJob {
+                scheduled_at: Some(job.scheduled_at).filter(|at| *at > state.now()),
+                start: Some(Box::new(Start::After(after))),
+                extra: Some(Box::new(extra)),
+                ..state.retry_of(&job, id.derive(job.last_updated, "return"), sequence, state.now())
+            }
+        };
+        match self.propose(Command::Submit(new), None).await? {
+            Ok(Reply::Submitted(retry)) if retry.retry_from == id => Ok(true),
+            // Another job has its unique key, and so does its work.
+            Ok(Reply::Submitted(_)) => {
+                let dismiss = Command::Bulk(Box::new(Bulk::Dismiss(vec![id])));
+                Ok(self.propose(dismiss, None).await?.is_ok())
+            }
+            // The next pass finds the outcome of a predecessor or parent that has just ended.
+            Err(
+                Refusal::PredecessorEnded(_) | Refusal::NoSuchJob(_) | Refusal::AlreadyHandled(_),
+            ) => Ok(true),
+            // A parent that is being stopped stands for its children, and a blocked predecessor may be waiting for it.
+            Ok(_) | Err(Refusal::NoMoreChildren(_) | Refusal::BadPredecessor { .. }) => Ok(false),
+            Err(refusal) => Err(Error::failed(refusal)),
+        }
     }
 }

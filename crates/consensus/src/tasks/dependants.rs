@@ -7,10 +7,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures_util::future::join_all;
-use stint_core::{Command, JobId, NewJob, NewJobExtra, Refusal, Reply, Start};
+use stint_core::JobId;
 use tokio::time::Instant;
 
-use crate::error::Error;
 use crate::limits::{
     DEPENDANT_RECHECK_INTERVAL, DEPENDANTS_RETRIED_MAX, DEPENDANTS_SCANNED_MAX, WAIT_CHECK_PAUSE,
 };
@@ -55,7 +54,7 @@ async fn pass(requests: &Requests, stuck: &mut BTreeSet<JobId>) -> bool {
             from = all.next();
             ready
         };
-        let outcomes = join_all(ready.iter().map(|id| retry(requests, *id))).await;
+        let outcomes = join_all(ready.iter().map(|id| requests.retry_dependant(*id))).await;
         for (id, outcome) in ready.into_iter().zip(outcomes) {
             match outcome {
                 Ok(true) => has_returned = true,
@@ -72,43 +71,5 @@ async fn pass(requests: &Requests, stuck: &mut BTreeSet<JobId>) -> bool {
             return has_returned;
         }
         tokio::task::yield_now().await;
-    }
-}
-
-/// Submits the retry of a dependant, which waits for the latest tries of its predecessors. Returns whether it did.
-async fn retry(requests: &Requests, id: JobId) -> Result<bool, Error> {
-    let sequence = requests.node.applied.read().state.sequence();
-    let Some(job) = requests.applied_job(id).await? else { return Ok(false) };
-    // The retry of a parent submits its children itself.
-    if let Some(parent) = job.extra().parent
-        && requests.applied_job(parent).await?.is_some_and(|it| it.extra().retried_by.is_some())
-    {
-        return Ok(false);
-    }
-    let Some(after) = requests.predecessors(&job).await? else { return Ok(false) };
-    let new = {
-        let state = &requests.node.applied.read().state;
-        // Another unresolved predecessor cancels the retry too, which then returns with that one.
-        if after.failures().any(|failed| state.unresolved_cause(failed).is_none())
-            || job.policy.expires_at.is_some_and(|at| at <= state.now())
-            || state.unresolved_cause(id).is_none()
-        {
-            return Ok(false);
-        }
-        let (submitter, trace) = (job.submitter.clone(), job.extra().trace.clone());
-        let extra = NewJobExtra { is_only_retry: true, submitter, trace, ..NewJobExtra::default() };
-        NewJob {
-            scheduled_at: Some(job.scheduled_at).filter(|at| *at > state.now()),
-            start: Some(Box::new(Start::After(after))),
-            extra: Some(Box::new(extra)),
-            ..state.retry_of(&job, id.derive(job.last_updated, "return"), sequence, state.now())
-        }
-    };
-    match requests.propose(Command::Submit(new), None).await? {
-        Ok(Reply::Submitted(retry)) => Ok(retry.retry_from == id),
-        // The next pass finds the outcome of a predecessor that has just ended.
-        Err(Refusal::PredecessorEnded(_) | Refusal::AlreadyHandled(_)) => Ok(true),
-        Ok(_) => Ok(false),
-        Err(refusal) => Err(Error::failed(refusal)),
     }
 }

@@ -358,7 +358,7 @@ pub struct Many {
 pub struct Retry {
     #[command(flatten)]
     pub many: Many,
-    /// Also repeat work that has succeeded, or has a retry.
+    /// Also repeat work that has succeeded, from the beginning.
     #[arg(long)]
     pub again: bool,
     /// Add or replace a parameter. A job that is waiting for a worker is corrected, and keeps its ID.

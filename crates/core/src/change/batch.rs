@@ -82,7 +82,9 @@ impl Batch {
             return Ok(Accepted { id: new.id, is_new: false });
         }
         if let Some(id) = twin {
-            self.twins.extend(new.due_at(state.now).map(|at| (id, at)));
+            if state.jobs.get(&id).is_none_or(|twin| new.may_move(twin)) {
+                self.twins.extend(new.due_at(state.now).map(|at| (id, at)));
+            }
             return Ok(Accepted { id, is_new: false });
         }
         let job = submit::build_job(state, new)?;

@@ -1,6 +1,6 @@
 //! Handles the commands that cancel and delete jobs.
 
-use crate::change::{cancellation, consequence, ending};
+use crate::change::{cancellation, consequence, ending, failures};
 use crate::record::{Answer, ConsequenceKind, Event, Events, JobId, Refusal, Reply, Status};
 use crate::state::State;
 
@@ -29,7 +29,7 @@ pub(crate) fn force(state: &mut State, events: &mut Events, id: JobId) -> Answer
 pub(crate) fn delete(state: &mut State, events: &mut Events, id: JobId) -> Reply {
     match state.jobs.get(&id) {
         None => {
-            state.failures.remove(id);
+            failures::deleted(state, id);
             events.push(Event::Deleted(id));
         }
         Some(job) if job.is_unstarted() => ending::end(state, events, id, Status::Deleted),

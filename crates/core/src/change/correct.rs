@@ -28,8 +28,43 @@ pub(crate) fn correct(
     job.map(Reply::Submitted).ok_or(Refusal::NoSuchJob(id))
 }
 
-/// Handles [`crate::Command::Update`]. A job that has started counts as missing, like one that has finished.
-pub(crate) fn update(
+/// Handles [`crate::Command::Update`]. A marker among the recent ids remembers its key.
+pub(crate) fn update_once(
+    state: &mut State,
+    events: &mut Events,
+    id: JobId,
+    parameters: Option<Parameters>,
+    at: Option<Timestamp>,
+    replaces: Option<u64>,
+    key: Option<JobId>,
+) -> Answer {
+    let job = state.jobs.get(&id).ok_or(Refusal::NoSuchJob(id))?;
+    if key.is_some_and(|key| state.was_updated_by(id, key)) {
+        return Ok(Reply::Submitted(Arc::clone(job)));
+    }
+    if replaces.is_some_and(|read| read != job.parameters_fingerprint()) {
+        return Err(Refusal::AlreadyHandled(id));
+    }
+    let reply = update(state, events, id, parameters, at)?;
+    if let Some(key) = key {
+        state.recent.push(state.sequence, key_marker(id, key));
+    }
+    Ok(reply)
+}
+
+impl State {
+    /// Checks whether a recent [`crate::Command::Update`] of a job had this key.
+    pub fn was_updated_by(&self, job: JobId, key: JobId) -> bool {
+        self.recent.contains(key_marker(job, key))
+    }
+}
+
+fn key_marker(job: JobId, key: JobId) -> JobId {
+    job.derive(Timestamp::ZERO, &format!("updated by {key}"))
+}
+
+/// Changes a waiting job. One that has started counts as missing, like one that has finished.
+fn update(
     state: &mut State,
     events: &mut Events,
     id: JobId,

@@ -4,7 +4,7 @@
 //! for its children, because repeating both would do their work twice. The exception is a parent whose own process has
 //! succeeded: only its failed children are left to do.
 //!
-//! A job that unresolved work has canceled is unresolved too. The leader retries it once its predecessor has a retry.
+//! A job that a failure has canceled is unresolved too. The leader retries it once its predecessor has a retry.
 //!
 //! Two simultaneous retries exclude each other by a marker among the recent ids. A later one finds the first in history,
 //! and a submission that is older than the recent ids is refused.
@@ -88,8 +88,7 @@ fn final_error(state: &State, job: &Job, status: Status) -> Option<Arc<LastError
     Some(Arc::new(LastError { cause, text, exit_code: job.exit_code() }))
 }
 
-/// Returns the predecessor whose failure has canceled a job. One that a user has canceled was never unresolved. One that
-/// was retried while the job was being submitted still has its marker.
+/// Returns the predecessor whose failure has canceled a job, unless a user has withdrawn that predecessor.
 fn failed_predecessor(state: &State, job: &Job) -> Option<JobId> {
     if !state.level.supports(Feature::LastingWork)
         || job.end_reason()?.kind != EndKind::UpstreamFailed
@@ -97,7 +96,30 @@ fn failed_predecessor(state: &State, job: &Job) -> Option<JobId> {
         return None;
     }
     let mut failed = job.after()?.failures();
-    failed.find(|id| state.unresolved_cause(*id).is_some() || state.recent.contains(marker(*id)))
+    failed.find(|id| !state.recent.contains(withdrawal_marker(*id)))
+}
+
+/// Remembers for its dependants that a job was canceled or deleted, and not by its own failure or that of its parent.
+fn note_withdrawal(state: &mut State, job: &Job) {
+    let has_failed = |parent: &Arc<Job>| {
+        let is_skipped_step = job.step().is_some() && job.end_reason().is_some();
+        !parent.extra().cancel_requested && (is_skipped_step || parent.is_unwanted())
+    };
+    let is_withdrawn = matches!(job.status, Status::Cancel | Status::Deleted)
+        && job.extra().last_error.is_none()
+        && !job.extra().is_expired
+        && !job.extra().parent.and_then(|id| state.jobs.get(&id)).is_some_and(has_failed);
+    if is_withdrawn
+        && state.level.supports(Feature::LastingWork)
+        && state.flows.dependants(job.id).next().is_some()
+        && !state.recent.contains(withdrawal_marker(job.id))
+    {
+        state.recent.push(state.sequence, withdrawal_marker(job.id));
+    }
+}
+
+fn withdrawal_marker(job: JobId) -> JobId {
+    job.derive(Timestamp::ZERO, "withdrawn")
 }
 
 /// Updates the unresolved work for a job that has left the state.
@@ -105,6 +127,7 @@ pub(crate) fn job_ended(state: &mut State, events: &mut Events, job: &Job) {
     if state.level.replays(OldRule::NoUnresolvedWork) {
         return;
     }
+    note_withdrawal(state, job);
     let is_last =
         job.extra().retried_by.is_none() && job.step().is_none() && job.only_step().is_none();
     let leaves_children =
@@ -238,6 +261,14 @@ pub(crate) fn dismiss(state: &mut State, events: &mut Events, id: JobId) -> Resu
     remember(state, id);
     events.push(Event::Dismissed(id));
     Ok(id)
+}
+
+/// Forgets a finished job that is deleted, and refuses a retry that was built from its record.
+pub(crate) fn deleted(state: &mut State, id: JobId) {
+    state.failures.remove(id);
+    if state.level.supports(Feature::LastingWork) {
+        remember(state, id);
+    }
 }
 
 fn check_unhandled(state: &State, job: JobId) -> Result<(), Refusal> {

@@ -55,6 +55,27 @@ pub(crate) fn may_have_child(state: &State, parent: Parent) -> Result<(), Refusa
         return Err(Refusal::NoMoreChildren(id));
     }
     job.extra().worker.map_or(Ok(()), |worker| state.check_not_revoked_or_forgotten(worker))?;
+    has_space_for_child(state, id)
+}
+
+/// Checks that a canceled child may return to its parent, whose process need not be running.
+pub(crate) fn may_take_back(state: &State, id: JobId) -> Result<(), Refusal> {
+    let job = state.jobs.get(&id).ok_or(Refusal::NoSuchJob(id))?;
+    if !job.has_process() || job.is_unwanted() || job.extra().children.failed == 0 {
+        return Err(Refusal::NoMoreChildren(id));
+    }
+    has_space_for_child(state, id)
+}
+
+/// Stops counting a child that has returned. Its retry counts instead.
+pub(crate) fn took_back(state: &mut State, id: JobId) {
+    state.change(id, |parent| {
+        parent.extra_mut().children.failed -= 1;
+        parent.extra_mut().children.total -= 1;
+    });
+}
+
+fn has_space_for_child(state: &State, id: JobId) -> Result<(), Refusal> {
     at_most("number of ancestors", state.ancestors(id).count() + 1, limits::GENERATIONS_MAX)?;
     let root = state.root_of(id);
     if state.family.descendants.get(&root).is_some_and(|count| *count >= limits::DESCENDANTS_MAX) {

@@ -24,8 +24,10 @@ pub(crate) fn submit(state: &mut State, events: &mut Events, mut new: NewJob) ->
     }
     failures::check_only_retry(state, &new)?;
     if let Some(twin) = job_with_same_key(state, &new).cloned() {
-        let moved =
-            new.due_at(state.now).and_then(|at| correct::bring_forward(state, events, twin.id, at));
+        let moved = new
+            .due_at(state.now)
+            .filter(|_| new.may_move(&twin))
+            .and_then(|at| correct::bring_forward(state, events, twin.id, at));
         return Ok(Reply::Submitted(moved.unwrap_or(twin)));
     }
     admit(state, events, new).map(Reply::Submitted)
@@ -37,7 +39,7 @@ pub(crate) fn admit(
     events: &mut Events,
     mut new: NewJob,
 ) -> Result<Arc<Job>, Refusal> {
-    let retried = new.retry_from;
+    let (retried, returns_to) = (new.retry_from, new.returns_to());
     let resume = new.start.take_if(|start| matches!(**start, Start::Resume(_)));
     let way = if new.is_only_retry() { Way::Retry } else { Way::ByHand };
     let mut job = build_job(state, new)?;
@@ -61,7 +63,11 @@ pub(crate) fn admit(
     state.check_quota(&job.spec.action, Quota::ParameterBytes, size.memory_bytes())?;
     state.check_quota(&job.spec.action, Quota::Dependencies, job.dependency_count())?;
     has_free_space(state, &job, size)?;
-    Ok(insert_job(state, events, job, retried, &adopted))
+    let job = insert_job(state, events, job, retried, &adopted);
+    if let Some(parent) = returns_to {
+        family::took_back(state, parent);
+    }
+    Ok(job)
 }
 
 /// Inserts a validated job. `retried` is the finished job that it retries, if any, and `adopted` has the steps that a
@@ -107,7 +113,7 @@ pub(crate) fn build_job(state: &State, mut new: NewJob) -> Result<Job, Refusal> 
     match new.parent {
         Some(run) if submitted_by.is_some() => family::may_follow_up(state, run)?,
         Some(run) => family::may_have_child(state, run)?,
-        None => {}
+        None => parent.map_or(Ok(()), |parent| family::may_take_back(state, parent))?,
     }
     // A manual retry already has its parameters from the original job.
     let (retries, given) = match new.retry_from {

@@ -33,6 +33,10 @@ pub enum Command {
         at: Option<Timestamp>,
         /// The time from this entry until the job is due. It replaces `at`.
         delay: Option<Span>,
+        /// The [`Parameters::fingerprint`] of those that the proposer has read. If the job has others, it is refused.
+        replaces: Option<u64>,
+        /// The id of the request's idempotency key. A repeat changes nothing.
+        key: Option<JobId>,
     },
     /// Cancels a queued or running job.
     Cancel { job: JobId },

@@ -44,6 +44,17 @@ impl Parameters {
         entry.map(|entry| entry.encoding = Some(encoding.into())).is_some()
     }
 
+    /// Returns a hash (FNV-1a) by which a command detects that they have changed. The log stores it.
+    pub fn fingerprint(&self) -> u64 {
+        let texts = self.iter().chain(self.encodings()).flat_map(<[_; 2]>::from);
+        // No text has this byte, so it separates them.
+        texts
+            .flat_map(|text| text.bytes().chain([0xff]))
+            .fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
+                (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
+            })
+    }
+
     /// Returns the total size of the names, values and encodings.
     pub(crate) fn bytes(&self) -> u64 {
         let texts = self.iter().chain(self.encodings());

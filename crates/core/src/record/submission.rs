@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::record::{
-    After, Bulk, Command, Job, JobId, NewJob, SENDER_PREFIX, Span, Start, Timestamp,
+    After, Bulk, Command, Job, JobId, NewJob, Parameters, SENDER_PREFIX, Span, Start, Timestamp,
 };
 
 /// The rarely used fields of a [`NewJob`].
@@ -19,6 +19,10 @@ pub struct NewJobExtra {
     pub submitted_by: Option<JobId>,
     /// See [`crate::Job::submitter`].
     pub submitter: Option<Arc<String>>,
+    /// Whether that user may change only their own jobs.
+    pub is_restricted: bool,
+    /// The unfinished parent of the canceled job that this one retries. The retry takes that child's place.
+    pub returns_to: Option<JobId>,
 }
 
 /// The W3C trace context that a job's process continues.
@@ -43,6 +47,17 @@ impl NewJob {
         (!waits).then(|| self.start_time(now).unwrap_or(now))
     }
 
+    /// Checks whether its submitter may move the job that holds its unique key. A job may move only what it has submitted.
+    pub(crate) fn may_move(&self, twin: &Job) -> bool {
+        if self.parent.is_some() {
+            return (twin.extra().parent, twin.extra().submitted_by)
+                == (self.parent_id(), self.submitted_by());
+        }
+        self.extra
+            .as_ref()
+            .is_none_or(|extra| !extra.is_restricted || extra.submitter == twin.submitter)
+    }
+
     pub(crate) fn is_only_retry(&self) -> bool {
         self.extra.as_ref().is_some_and(|extra| extra.is_only_retry)
     }
@@ -53,11 +68,22 @@ impl NewJob {
 
     /// Returns the job that will wait for this one as its child.
     pub(crate) fn parent_id(&self) -> Option<JobId> {
-        self.parent.filter(|_| self.submitted_by().is_none()).map(|parent| parent.job)
+        let submitter = self.parent.filter(|_| self.submitted_by().is_none());
+        submitter.map(|parent| parent.job).or_else(|| self.returns_to())
+    }
+
+    /// Returns [`NewJobExtra::returns_to`], which counts only for a retry that no run submits.
+    pub(crate) fn returns_to(&self) -> Option<JobId> {
+        self.retry_from.filter(|_| self.parent.is_none()).and(self.extra.as_ref()?.returns_to)
     }
 }
 
 impl Job {
+    /// Returns the value with which a [`Command::Update`] replaces exactly its present parameters.
+    pub fn parameters_fingerprint(&self) -> u64 {
+        self.spec.parameters.as_ref().unwrap_or(&Parameters::new()).fingerprint()
+    }
+
     /// Checks whether [`Command::Correct`] applies.
     pub fn can_be_corrected(&self) -> bool {
         self.is_claimable() && self.has_own_parameters()
@@ -82,9 +108,13 @@ impl Job {
 
 impl Command {
     /// Names the user who submits the command's jobs, if it has any.
-    pub fn set_submitter(&mut self, user: &str) {
+    pub fn set_submitter(&mut self, user: &str, is_restricted: bool) {
         let user = Some(Arc::new(user.to_owned()));
-        let set = |job: &mut NewJob| job.extra.get_or_insert_default().submitter.clone_from(&user);
+        let set = |job: &mut NewJob| {
+            let extra = job.extra.get_or_insert_default();
+            extra.submitter.clone_from(&user);
+            extra.is_restricted = is_restricted;
+        };
         if let Self::Submit(job) = self {
             set(job);
         } else if let Self::SubmitAll(jobs) = self {

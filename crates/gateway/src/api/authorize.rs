@@ -18,13 +18,14 @@ use crate::operation::Operation;
 use crate::parse::{shown, truncate_action};
 
 /// The operations that a run token allows, limited to the run's job and its descendants.
-const RUN_OPERATIONS: [Operation; 9] = [
+const RUN_OPERATIONS: [Operation; 10] = [
     Operation::ListJobs,
     Operation::SubmitJob,
     Operation::SubmitJobs,
     Operation::GetJob,
     Operation::WaitJobs,
     Operation::CancelJob,
+    Operation::RetryJob,
     Operation::GetJobLogs,
     Operation::ListJobAttempts,
     Operation::GetRun,
@@ -65,8 +66,8 @@ impl Api {
             outcome = Box::pin(self.check_in_view(caller, &view, operation, resource)).await;
         }
         if let (Ok(()), Some(run), Resource::Job(id)) = (&outcome, caller.parent(), resource) {
-            // A run may read its own job, but not cancel it.
-            if id != run.job || operation == Operation::CancelJob {
+            // A run may read its own job, but not change it.
+            if id != run.job || matches!(operation, Operation::CancelJob | Operation::RetryJob) {
                 outcome = Box::pin(self.check_descendant(caller, run.job, id)).await;
             }
         }
@@ -208,10 +209,7 @@ fn check_rights(
         Auth::User(token) => missing_role(token, operation),
         Auth::Run(run) if run.may_back_up && operation == Operation::Backup => return Ok(()),
         Auth::Run(_) if RUN_OPERATIONS.contains(&operation) => return Ok(()),
-        Auth::Run(run) => format!(
-            "{}: a run token can only submit jobs, and read or cancel the job's descendants",
-            run.name
-        ),
+        Auth::Run(run) => beyond_run_token(&run.name),
         Auth::Check { user, check } => match (operation, resource) {
             (Operation::ReportCheck, Resource::Any) => return Ok(()),
             (Operation::ReportCheck, Resource::Check(name)) if name == check => return Ok(()),
@@ -219,6 +217,12 @@ fn check_rights(
         },
     };
     Err(ApiError::NotAuthorized(reason))
+}
+
+fn beyond_run_token(name: &str) -> String {
+    format!(
+        "{name}: a run token can only submit jobs, and read, update or cancel the job's descendants"
+    )
 }
 
 /// One call of an operation, by a caller that may use the operation on at least some resource.
@@ -260,6 +264,12 @@ impl Call {
             self.caller.set_job(id);
         }
         outcome.map(|()| (&self.api, &self.caller))
+    }
+
+    /// Refuses a run token, for a part of an operation that only users may use.
+    pub(crate) fn refuse_run_token(&self) -> Result<(), ApiError> {
+        let Auth::Run(run) = &self.caller.auth else { return Ok(()) };
+        Err(ApiError::NotAuthorized(beyond_run_token(&run.name)))
     }
 
     /// Replaces the former names of actions, so that each submission is authorized for the action that would run.

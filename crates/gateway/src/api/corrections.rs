@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use stint_core::{
-    Command, Feature, Job, JobSpec, NewJob, Parameters, Refusal, Reply, Span, Timestamp,
+    Command, Feature, Job, JobId, JobSpec, NewJob, Parameters, Refusal, Reply, Span, Timestamp,
 };
 use stint_proto::v0;
 
@@ -11,6 +11,7 @@ use super::jobs::{check_spec_size, unexpected_reply};
 use super::patterns::Patterns;
 use super::submission::{encoded, start_time};
 use super::{Api, ApiError, Caller, JobView};
+use crate::limits::CORRECTION_TRIES_MAX;
 use crate::parse::shown;
 
 /// The changes that a request for a retry makes.
@@ -60,6 +61,7 @@ impl Api {
         if !correction.has_parameters() {
             return Ok(());
         }
+        caller.check_may_submit(&spec.action)?;
         let given = correction.parameters.clone();
         check_spec_size("retry", &JobSpec { parameters: Some(given), ..spec.clone() })?;
         let all = spec.parameters.get_or_insert_default();
@@ -74,48 +76,77 @@ impl Api {
         Patterns::default().check(&self.replica, spec)
     }
 
-    /// Corrects or moves a job that is waiting. Returns `None` if it is not, or if a retry would change nothing.
+    /// Corrects or moves a job that is waiting. Returns `None` if it is not, or if a retry would change nothing. `key` is
+    /// the id of the request's idempotency key.
     pub(super) async fn change_waiting(
         &self,
         caller: &Caller,
         job: &Arc<Job>,
         correction: &Correction,
+        key: Option<JobId>,
     ) -> Result<Option<JobView>, ApiError> {
-        let has_parameters = correction.has_parameters();
-        if !job.can_move() || has_parameters && !job.has_own_parameters() {
+        if !job.can_move() || correction.has_parameters() && !job.has_own_parameters() {
             return Ok(None);
         }
-        let mut spec = job.spec.clone();
+        let mut job = Arc::clone(job);
+        for _ in 0..CORRECTION_TRIES_MAX {
+            let Some(command) = self.change_of(caller, &job, correction, key)? else {
+                return Ok(is_as_requested(&job, correction).then(|| self.view(caller, job)));
+            };
+            caller.set_job(job.id);
+            match self.propose(caller, command).await? {
+                Ok(Reply::Submitted(job)) => return Ok(Some(self.view(caller, job))),
+                Ok(reply) => return Err(unexpected_reply(&reply)),
+                // Another correction came first.
+                Err(Refusal::AlreadyHandled(id)) => job = self.existing(id).await?,
+                Err(Refusal::NoSuchJob(id)) => {
+                    let job = self.existing(id).await?;
+                    if self.was_updated_by(&job, key) {
+                        return Ok(Some(self.view(caller, job)));
+                    }
+                    let problem = format!("job {id} is no longer waiting; nothing was changed");
+                    return Err(ApiError::Conflict(problem));
+                }
+                Err(refusal) => return Err(refusal.into()),
+            }
+        }
+        Err(ApiError::Conflict(format!(
+            "job {} kept changing during this request; try again",
+            job.id
+        )))
+    }
+
+    /// Returns the command that applies a correction to a waiting job, unless there is nothing to record.
+    fn change_of(
+        &self,
+        caller: &Caller,
+        job: &Job,
+        correction: &Correction,
+        key: Option<JobId>,
+    ) -> Result<Option<Command>, ApiError> {
+        let (mut spec, has_parameters) = (job.spec.clone(), correction.has_parameters());
         self.correct(caller, &mut spec, correction)?;
         let parameters = spec.parameters.filter(|_| has_parameters);
         let (now, level) = self.replica.with_state(|state| (state.now(), state.level()));
         let Correction { at, mut delay, is_update, .. } = *correction;
         let has_time = at.is_some() || delay.is_some();
-        let can_update = has_time || level.supports(Feature::LastingWork);
-        // A correction of a first try leaves it the time that its submitter chose.
-        let has_run = job.retry_from != job.id || job.extra().attempt_count > 0;
-        let runs_now = can_update && !has_time && !is_update && (has_run || !has_parameters);
-        if runs_now && job.claimable_at() > now {
+        if !has_time && !level.supports(Feature::LastingWork) {
+            return Ok(parameters.map(|parameters| Command::Correct { job: job.id, parameters }));
+        }
+        // A correction of work that has never run leaves it the time that its submitter chose.
+        let has_run = job.chain_for_retry().attempts > 0;
+        if !has_time && !is_update && (has_run || !has_parameters) && job.claimable_at() > now {
             delay = Some(Span::ZERO);
         }
-        let command = match parameters {
-            Some(parameters) if !can_update => Command::Correct { job: job.id, parameters },
-            // A job that has moved may be the work of a copy of this call.
-            None if at.is_none() && delay.is_none() => {
-                return Ok(
-                    (is_update || job.extra().is_moved).then(|| self.view(caller, Arc::clone(job)))
-                );
-            }
-            parameters => Command::Update { job: job.id, parameters, at, delay },
-        };
-        caller.set_job(job.id);
-        match self.propose(caller, command).await? {
-            Ok(Reply::Submitted(job)) => Ok(Some(self.view(caller, job))),
-            Ok(reply) => Err(unexpected_reply(&reply)),
-            Err(Refusal::NoSuchJob(id)) => Err(ApiError::Conflict(format!(
-                "job {id} is no longer waiting; nothing was changed"
-            ))),
-            Err(refusal) => Err(refusal.into()),
-        }
+        let changes = has_parameters || at.is_some() || delay.is_some();
+        let replaces = has_parameters.then(|| job.parameters_fingerprint());
+        Ok((changes || key.is_some() && is_as_requested(job, correction))
+            .then_some(Command::Update { job: job.id, parameters, at, delay, replaces, key }))
     }
+}
+
+/// Checks whether a request that changes nothing succeeds. A job that has moved may be the work of a copy of the call,
+/// and a blocked retry has returned with its predecessor.
+fn is_as_requested(job: &Job, correction: &Correction) -> bool {
+    correction.is_update || job.extra().is_moved || job.is_blocked() && job.retry_from != job.id
 }

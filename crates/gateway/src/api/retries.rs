@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use stint_core::{
-    After, Bulk, Command, DefaultedFields, Job, JobId, JobSpec, NewJob, NewJobExtra, Refusal,
-    Reply, Resume, Start, State, Status,
+    After, Bulk, Command, Job, JobId, JobSpec, NewJob, NewJobExtra, Refusal, Reply, Resume, Start,
+    State, Status,
 };
 use uuid::Uuid;
 
@@ -12,7 +12,7 @@ use super::jobs::unexpected_reply;
 use super::{Api, ApiError, Caller, Correction, IdempotencyKey, JobView};
 
 impl Api {
-    /// Runs a finished job from the beginning, whatever became of its work. Also returns the retry that it already had.
+    /// Runs finished work from the beginning, as a copy of its latest try. Also returns the retry that `original` already had.
     pub(crate) async fn run_again(
         &self,
         caller: &Caller,
@@ -21,22 +21,25 @@ impl Api {
         correction: &Correction,
     ) -> Result<(JobView, Option<JobId>), ApiError> {
         let generated = self.replica.with_state(State::sequence);
-        let job = self.existing(original).await?;
-        if job.status == Status::Deleted {
+        let id = new_id(caller, key.as_ref());
+        let asked = self.existing(original).await?;
+        if asked.status == Status::Deleted {
             return Err(ApiError::NoSuchJob(original.to_string()));
         }
+        let job = self.try_to_continue(caller, &asked, Some(id)).await?;
         if !job.is_finished() {
             let status = job.status;
             return Err(ApiError::Conflict(format!(
-                "job {original}: only a finished job can be retried, but its status is {status}"
+                "job {original}: only finished work can be repeated, but its status is {status}"
             )));
         }
         check_not_a_step(&job)?;
         let job = self.with_first_defaults(job).await?;
-        let mut new = self.repetition(&job, new_id(caller, key.as_ref()), generated);
+        let mut new = self.repetition(&job, id, generated);
         self.correct_retry(caller, &mut new, correction)?;
         let view = self.submit_new(caller, new, key.is_some()).await?;
-        let earlier = job.extra().retried_by.filter(|earlier| *earlier != view.job.id);
+        self.return_dependants(&job).await;
+        let earlier = asked.extra().retried_by.filter(|earlier| *earlier != view.job.id);
         Ok((view, earlier))
     }
 
@@ -52,11 +55,12 @@ impl Api {
     ) -> Result<JobView, ApiError> {
         let generated = self.replica.with_state(State::sequence);
         let id = new_id(caller, key.as_ref());
-        let job = self.latest_of_work(caller, asked, Some(id)).await?;
-        if job.id == id && id != asked {
+        let keyed = key.is_some().then_some(id);
+        let job = self.latest_of_work(caller, asked, keyed).await?;
+        if self.was_updated_by(&job, keyed) || job.id == id && id != asked {
             return Ok(self.view(caller, job));
         }
-        if let Some(view) = self.change_waiting(caller, &job, correction).await? {
+        if let Some(view) = self.change_waiting(caller, &job, correction, keyed).await? {
             return Ok(view);
         }
         if correction.is_update {
@@ -106,7 +110,24 @@ impl Api {
                 job.id
             ))
         })?;
-        self.submit_new(caller, new, key.is_some()).await
+        let view = self.submit_new(caller, new, key.is_some()).await?;
+        self.return_dependants(&job).await;
+        Ok(view)
+    }
+
+    /// Brings back the first dependants of a job that was just retried, so that the caller can wait for them at once.
+    async fn return_dependants(&self, retried: &Job) {
+        let returned = async {
+            if self.replica.with_state(|state| state.undone_dependants(None).next().is_some()) {
+                // This replica may have yet to apply the retry.
+                self.barrier().await?;
+                self.replica.return_dependants(retried).await.map_err(ApiError::from_read_error)?;
+            }
+            Ok::<_, ApiError>(())
+        };
+        if let Err(error) = Box::pin(returned).await {
+            tracing::debug!(%error, job = %retried.id, "leaving dependent jobs to the leader");
+        }
     }
 
     /// Checks whether the work of a child is left to a retry of its parent. It is not if that has ended and left it unresolved.
@@ -134,9 +155,7 @@ impl Api {
     ) -> Result<Result<NewJob, String>, ApiError> {
         let after = self.replica.predecessors(job).await.map_err(ApiError::from_read_error)?;
         if let Some(failed) = after.iter().flat_map(After::failures).next() {
-            return Ok(Err(format!(
-                "it runs after job {failed}, which has not succeeded; retry that job"
-            )));
+            return Ok(Err(format!("it runs after job {failed}, which has not succeeded")));
         }
         match after.filter(|after| after.unfinished().next().is_some()) {
             Some(after) => Ok(Ok(NewJob { start: Some(Box::new(Start::After(after))), ..retry })),
@@ -149,9 +168,9 @@ impl Api {
         &self,
         mut job: Arc<Job>,
     ) -> Result<Arc<Job>, ApiError> {
-        let lacks_marks = job.first() != job.id && job.defaulted == DefaultedFields::default();
-        if let Some(first) = self.stored(lacks_marks.then(|| job.first())).await? {
-            Arc::make_mut(&mut job).defaulted = first.defaulted;
+        if let Some(first) = self.stored(Some(job.first()).filter(|id| *id != job.id)).await? {
+            let all = job.defaulted.iter().chain(first.defaulted.iter()).collect();
+            Arc::make_mut(&mut job).defaulted = all;
         }
         Ok(job)
     }
@@ -210,7 +229,7 @@ impl Api {
         Ok(answers.into_iter().try_for_each(|answer| answer.map(drop)))
     }
 
-    /// Returns the latest try of work that was not deleted, or the try `until`.
+    /// Returns the latest try of work that was not deleted, or the try that the key with the id `until` has created or changed.
     async fn latest_of_work(
         &self,
         caller: &Caller,
@@ -219,11 +238,30 @@ impl Api {
     ) -> Result<Arc<Job>, ApiError> {
         let asked = self.existing(id).await?;
         let is_deleted = asked.status == Status::Deleted;
-        let job = self.follow_retries(caller, asked, |job| Some(job.id) == until).await?;
+        let is_last = |job: &Job| Some(job.id) == until || self.was_updated_by(job, until);
+        let job = self.follow_retries(caller, asked, is_last).await?;
         if is_deleted && job.status == Status::Deleted {
             return Err(ApiError::NoSuchJob(id.to_string()));
         }
         Ok(job)
+    }
+
+    pub(super) fn was_updated_by(&self, job: &Job, key: Option<JobId>) -> bool {
+        key.is_some_and(|key| self.replica.with_state(|state| state.was_updated_by(job.id, key)))
+    }
+
+    /// Returns the try that a repetition or resume continues: the latest, so that no try is cut off from the others.
+    /// `new` is the id of the new job, which a copy of the call may have created.
+    pub(super) async fn try_to_continue(
+        &self,
+        caller: &Caller,
+        asked: &Arc<Job>,
+        new: Option<JobId>,
+    ) -> Result<Arc<Job>, ApiError> {
+        let is_continued = |job: &Job| job.extra().retried_by == new;
+        let latest = self.follow_retries(caller, Arc::clone(asked), is_continued).await?;
+        // A tombstone has no parameters.
+        Ok(if latest.status == Status::Deleted { Arc::clone(asked) } else { latest })
     }
 
     /// Returns a job that this replica knows, unless it was deleted.
@@ -260,7 +298,9 @@ impl Api {
         let id = new_id(caller, key.as_ref());
         let start = Some(Box::new(Start::Resume(resume)));
         let new = NewJob { spec, start, ..self.new_retry(job, id, generated) };
-        self.submit_new(caller, new, has_key).await
+        let view = self.submit_new(caller, new, has_key).await?;
+        self.return_dependants(job).await;
+        Ok(view)
     }
 
     /// Builds the submission that reruns a job with its full number of retries.

@@ -111,6 +111,8 @@ impl Submission {
             trace,
             submitted_by: caller.submitter_of(&spec.action),
             submitter: None,
+            is_restricted: false,
+            returns_to: None,
         };
         let (retry_from, retry_chain, parent) = (None, None, caller.parent());
         NewJob {

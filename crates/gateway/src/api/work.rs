@@ -152,16 +152,14 @@ impl Api {
         caller.set_job(id);
         let mut latest = self.latest_try(caller, id).await?;
         let mut deleted = None;
-        // The try may fail, and get a retry, just before its deletion.
+        // The try may get a retry just before its deletion.
         for _ in 0..CHAIN_FOLLOWED_MAX {
             if latest.status == Status::Deleted || deleted.replace(latest.id) == Some(latest.id) {
                 return self.delete_earlier_tries(caller, id, latest.id).await;
             }
             self.forget_periods(caller, std::slice::from_ref(&latest)).await?;
             self.execute(caller, Command::Delete { job: latest.id }).await?;
-            if !latest.is_finished() {
-                latest = self.latest_try(caller, latest.id).await?;
-            }
+            latest = self.latest_try(caller, latest.id).await?;
         }
         Err(kept_changing(id))
     }

@@ -87,7 +87,7 @@ impl Api {
         WorkflowRunView { view, steps }
     }
 
-    /// Starts a new run that adopts the successful work of a finished one.
+    /// Starts a new run that adopts the successful work of the latest try, which has finished.
     pub(crate) async fn resume_job(
         &self,
         caller: &Caller,
@@ -103,9 +103,10 @@ impl Api {
             }
         };
         let generated = self.replica.with_state(State::sequence);
+        let keyed = key.as_ref().map(|key| key.job_of(&caller.key_owner()));
+        let id = self.try_to_continue(caller, &self.existing(id).await?, keyed).await?.id;
         let jobs = self.jobs_of_run(caller, id).await?;
         let run = jobs.get(&id).ok_or_else(|| ApiError::NoSuchJob(id.to_string()))?;
-        let keyed = key.as_ref().map(|key| key.job_of(&caller.key_owner()));
         check_resumable(run, from, keyed)?;
         let given = super::encoded(request.parameters.clone(), request.encodings.clone())?
             .unwrap_or_default();

@@ -95,6 +95,9 @@ impl Call {
     }
 
     pub(crate) async fn retry_job(&self, request: v0::RetryJobRequest) -> Result<v0::Job> {
+        if !request.update {
+            self.refuse_run_token()?;
+        }
         let key = IdempotencyKey::from_field(&request.idempotency_key)?;
         let id = parse::job_id(&request.id)?;
         let (api, caller) = self.authorize(Resource::Job(id)).await?;

@@ -36,3 +36,6 @@ pub(crate) const CHILDREN_READ_AT_ONCE: usize = 256;
 
 /// The tries of one piece of work that a list of attempts has.
 pub(crate) const TRIES_SHOWN: usize = 100;
+
+/// The number of times that a correction reads a job's parameters, if other corrections keep coming first.
+pub(crate) const CORRECTION_TRIES_MAX: usize = 16;

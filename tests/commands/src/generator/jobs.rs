@@ -78,6 +78,8 @@ impl Generator<'_> {
             state: self.text(limits::TRACE_STATE_BYTES_MAX),
         };
         NewJobExtra {
+            is_restricted: false,
+            returns_to: None,
             delay: self.maybe(3, || self.span()),
             is_only_retry: false,
             trace: self.maybe(2, trace).map(Arc::new),
@@ -168,6 +170,8 @@ impl Generator<'_> {
                 parameters: self.encoding().map(|_| self.encoded_parameters()),
                 at: self.maybe(2, || self.state().now().plus(soon())),
                 delay: self.maybe(2, soon),
+                replaces: self.encoding().map(|_| stint_core::Parameters::new().fingerprint()),
+                key: self.encoding().map(|_| self.some_jobs(1)[0]),
             });
         }
         if self.encoding().is_some() {

@@ -144,8 +144,9 @@ impl Model {
                 unreachable!("these need features that are not modeled")
             }
             Command::Submit(new) => self.submit(new),
-            Command::Update { job, parameters, at, delay } => {
-                assert!(parameters.is_none(), "corrections are not modeled");
+            Command::Update { job, parameters, at, delay, replaces, key } => {
+                let is_plain = parameters.is_none() && replaces.is_none() && key.is_none();
+                assert!(is_plain, "corrections are not modeled");
                 self.move_job(
                     *job,
                     delay.map(|delay| Timestamp::from_ms(self.now).plus(delay)).or(*at),
@@ -406,7 +407,11 @@ impl Model {
         match self.live(id) {
             // Finished jobs are the history's concern.
             None => {
-                self.drop_unresolved(id);
+                if self.level >= 10 {
+                    self.mark_handled(id)
+                } else {
+                    self.drop_unresolved(id)
+                }
                 self.events.push(Event::Deleted(id));
             }
             Some(i) if Self::is_claimable_status(&self.jobs[i].job) => self.end(i, Status::Deleted),

@@ -1,13 +1,14 @@
 //! Handles jobs that are submitted to run after other jobs.
 //!
 //! A job can wait only for jobs that already exist, and a child only for its siblings, because its parent waits for
-//! it. So jobs never wait for each other.
+//! it, or for their retries. So jobs never wait for each other.
 
 use crate::change::ending;
 use crate::change::workflow::release::{release, skip_reason};
 use crate::record::bounds::at_most;
 use crate::record::{
-    After, Conclusion, EndKind, Events, Job, JobId, OldRule, Phrase, Refusal, Status, limits,
+    After, Conclusion, EndKind, Events, Feature, Job, JobId, OldRule, Phrase, Refusal, Status,
+    limits,
 };
 use crate::state::State;
 
@@ -21,9 +22,7 @@ pub(crate) fn block(state: &State, job: &mut Job, mut after: After) -> Result<()
         match state.jobs.get(&id) {
             None if predecessor.conclusion.is_none() => return Err(Refusal::PredecessorEnded(id)),
             None => {}
-            Some(other)
-                if job.extra().parent.is_some() && other.extra().parent != job.extra().parent =>
-            {
+            Some(other) if !may_wait_for(state, job, other) => {
                 let problem = "a child job can wait only for other children of its parent";
                 return Err(Refusal::BadPredecessor { job: id, problem: problem.to_owned() });
             }
@@ -33,6 +32,17 @@ pub(crate) fn block(state: &State, job: &mut Job, mut after: After) -> Result<()
     let flow = job.flow_mut();
     (flow.after, flow.is_blocked) = (Some(after), true);
     Ok(())
+}
+
+/// Checks that a child's predecessor cannot be waiting for its parent. A sibling's manual retry has no parent.
+fn may_wait_for(state: &State, job: &Job, other: &Job) -> bool {
+    let Some(parent) = job.extra().parent else { return true };
+    other.extra().parent == Some(parent)
+        || state.level.supports(Feature::LastingWork)
+            && job.retry_from != job.id
+            && other.extra().parent.is_none()
+            && !other.is_blocked()
+            && other.id != state.root_of(parent)
 }
 
 /// Releases or skips a blocked job if all its predecessors have finished. A job whose worker has been forgotten is

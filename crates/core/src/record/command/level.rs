@@ -1,12 +1,14 @@
 //! The commands that need a feature level above the floor.
 
-use crate::record::{ActionOffer, BackfillChange, Command, DeclaredChange, Feature, ValueRules};
+use crate::record::{
+    ActionOffer, BackfillChange, Bulk, Command, DeclaredChange, Feature, NewJob, ValueRules,
+};
 
 impl Command {
     /// Returns the newest feature that the cluster must support before this command may enter the log. Versions
     /// without it would fail to decode the command, or would apply it differently.
     pub fn newer_feature(&self) -> Option<Feature> {
-        if let Self::Update { .. } = self {
+        if matches!(self, Self::Update { .. }) || self.new_jobs().iter().any(needs_lasting_work) {
             return Some(Feature::LastingWork);
         }
         if let Self::ReportWaits(_) = self {
@@ -18,6 +20,20 @@ impl Command {
             return from.or(to).map(|_| Feature::PeriodOutcomes);
         }
         self.has_value_rules().then_some(Feature::LargeValues)
+    }
+
+    fn new_jobs(&self) -> &[NewJob] {
+        if let Self::Submit(job) = self {
+            std::slice::from_ref(job)
+        } else if let Self::SubmitAll(jobs) = self {
+            jobs
+        } else if let Self::Bulk(bulk) = self
+            && let Bulk::Retry(jobs) = &**bulk
+        {
+            jobs
+        } else {
+            &[]
+        }
     }
 
     fn has_value_rules(&self) -> bool {
@@ -32,4 +48,8 @@ impl Command {
             matches!(self, Self::Offer(new) if new.actions.values().any(has_rules))
         }
     }
+}
+
+fn needs_lasting_work(job: &NewJob) -> bool {
+    job.extra.as_ref().is_some_and(|extra| extra.is_restricted || extra.returns_to.is_some())
 }

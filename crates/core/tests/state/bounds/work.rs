@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use stint_core::{
     ActionOffer, After, Command, Epoch, Event, Job, JobId, JobOptions, JobSpec, Level, NewJob,
-    Offer, Policy, Predecessor, Refusal, Span, Start, Timeout, Timestamp, When, limits,
+    NewJobExtra, Offer, Parameters, Parent, Policy, Predecessor, Refusal, Span, Start, Status,
+    Timeout, Timestamp, When, limits,
 };
 
 use super::cluster::{ACTION, Cluster, amounts, exit, job, new_job, number, worker};
@@ -49,6 +50,17 @@ impl Cluster {
         self.submit(self.state.retry_of(failed, id, self.state.sequence(), self.state.now()))
     }
 
+    /// Starts job 1, with a child 2 and a child 3 that runs after it. Returns the run of job 1.
+    fn start_family(&mut self) -> Arc<Job> {
+        self.submit(new_job(1));
+        let run = self.claim(1).remove(0);
+        let parent = run.lease().map(|lease| Parent { job: run.id, lease });
+        for new in [new_job(2), after(3, &[2])] {
+            self.submit(NewJob { parent, ..new });
+        }
+        run
+    }
+
     fn in_an_hour(&self, new: NewJob) -> NewJob {
         NewJob { scheduled_at: Some(Timestamp::from_ms(self.now_ms + HOUR_MS)), ..new }
     }
@@ -58,6 +70,13 @@ fn after(number: u64, predecessors: &[u64]) -> NewJob {
     let jobs = predecessors.iter().map(|it| Predecessor { job: job(*it), conclusion: None });
     let after = After { jobs: jobs.collect(), when: When::Success };
     NewJob { start: Some(Box::new(Start::After(after))), ..new_job(number) }
+}
+
+/// Makes job 1 due now. It may get one parameter instead of none.
+fn update(name: Option<&str>, key: Option<JobId>) -> Command {
+    let parameters = name.map(|name| Parameters::from([(name.to_owned(), String::new())]));
+    let replaces = name.map(|_| Parameters::new().fingerprint());
+    Command::Update { job: job(1), parameters, at: None, delay: Some(Span::ZERO), replaces, key }
 }
 
 fn keyed(number: u64) -> NewJob {
@@ -127,7 +146,7 @@ fn a_moved_job_still_matches_its_submission() {
     let mut cluster = Cluster::with_worker(&[]);
     let new = cluster.in_an_hour(new_job(1));
     cluster.submit(new.clone());
-    let now = Command::Update { job: job(1), parameters: None, at: None, delay: Some(Span::ZERO) };
+    let now = update(None, None);
     cluster.ok(now.clone());
     cluster.check();
     let run = cluster.claim(1).remove(0);
@@ -145,6 +164,19 @@ fn a_unique_key_only_brings_its_job_forward() {
         cluster.ok(submit(cluster.in_an_hour(keyed(3))));
         cluster.check();
         assert!(cluster.claim(3).iter().map(|run| run.id).eq([job(1)]));
+    }
+}
+
+#[test]
+fn a_restricted_user_moves_only_their_own_job() {
+    for (user, claimed) in [("bob", 0), ("ann", 1)] {
+        let mut cluster = Cluster::with_worker(&[]);
+        for (user, new) in [("ann", cluster.in_an_hour(keyed(1))), (user, keyed(2))] {
+            let mut command = Command::Submit(new);
+            command.set_submitter(user, true);
+            cluster.ok(command);
+        }
+        assert_eq!(cluster.claim(1).len(), claimed, "{user}");
     }
 }
 
@@ -175,4 +207,93 @@ fn a_blocked_job_waits_for_a_manual_retry() {
         assert!(runs.iter().map(|run| run.id).eq([job(expected)]));
         cluster.finish(&runs[0], exit(0));
     }
+}
+
+#[test]
+fn an_update_replaces_only_the_parameters_it_has_read() {
+    let mut cluster = Cluster::with_worker(&[]);
+    cluster.submit(new_job(1));
+    cluster.ok(update(Some("a"), None));
+    assert_eq!(cluster.apply(update(Some("b"), None)).reply, Err(Refusal::AlreadyHandled(job(1))));
+    assert!(cluster.claim(1)[0].spec.parameters.as_ref().is_some_and(|all| all.keys().eq(["a"])));
+}
+
+#[test]
+fn an_update_with_a_key_takes_effect_once() {
+    let mut cluster = Cluster::with_worker(&[]);
+    cluster.submit(new_job(1));
+    cluster.ok(update(None, Some(job(8))));
+    let delay = Some(Span::from_ms(HOUR_MS));
+    cluster.ok(Command::Update {
+        job: job(1),
+        parameters: None,
+        at: None,
+        delay,
+        replaces: None,
+        key: None,
+    });
+    for (key, claimed) in [(8, 0), (9, 1)] {
+        cluster.ok(update(None, Some(job(key))));
+        assert_eq!(cluster.claim(1).len(), claimed, "key {key}");
+    }
+    cluster.check();
+}
+
+#[test]
+fn a_deletion_excludes_a_simultaneous_retry() {
+    let mut cluster = Cluster::with_worker(&[]);
+    cluster.submit(new_job(1));
+    let failed = cluster.fail_next();
+    let state = &cluster.state;
+    let extra = Some(Box::new(NewJobExtra { is_only_retry: true, ..NewJobExtra::default() }));
+    let retry = NewJob { extra, ..state.retry_of(&failed, job(2), state.sequence(), state.now()) };
+    cluster.ok(Command::Delete { job: job(1) });
+    assert_eq!(cluster.apply(Command::Submit(retry)).reply, Err(Refusal::AlreadyHandled(job(1))));
+}
+
+#[test]
+fn a_failing_family_leaves_its_dependants_undone() {
+    for (code, predecessor) in [(0, 1), (1, 3)] {
+        let mut cluster = Cluster::with_worker(&[]);
+        let run = cluster.start_family();
+        cluster.submit(after(4, &[predecessor]));
+        cluster.finish(&run, exit(code));
+        if code == 0 {
+            cluster.fail_next();
+        }
+        let expected = (job(predecessor), job(4));
+        assert!(
+            cluster.state.undone_dependants(None).any(|pair| pair == expected),
+            "exit code {code}"
+        );
+        cluster.check();
+    }
+}
+
+#[test]
+fn a_returned_child_belongs_to_its_parent() {
+    let mut cluster = Cluster::with_worker(&[]);
+    let run = cluster.start_family();
+    let failed = cluster.fail_next();
+    cluster.retry_by_hand(&failed, job(4));
+    let returning = |id, of| {
+        let extra = NewJobExtra { returns_to: Some(job(1)), ..NewJobExtra::default() };
+        NewJob { retry_from: Some(job(of)), extra: Some(Box::new(extra)), ..after(id, &[4]) }
+    };
+    cluster.submit(returning(5, 3));
+    cluster.check();
+    cluster.finish(&run, exit(0));
+    let parent = cluster.state.job(job(1)).expect("it waits for its child");
+    let children = &parent.extra().children;
+    assert_eq!(
+        (parent.status, children.total, children.left, children.failed),
+        (Status::Running, 2, 1, 1)
+    );
+    cluster.ok(Command::Cancel { job: job(1) });
+    assert!(cluster.state.jobs().map(|it| it.id).eq([job(4)]));
+    assert_eq!(
+        cluster.apply(Command::Submit(returning(6, 2))).reply,
+        Err(Refusal::NoSuchJob(job(1)))
+    );
+    cluster.check();
 }

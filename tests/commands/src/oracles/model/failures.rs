@@ -194,7 +194,7 @@ impl Model {
     }
 
     /// Resolves a job, and leaves a marker among the recently ended ids.
-    fn mark_handled(&mut self, job: JobId) {
+    pub(super) fn mark_handled(&mut self, job: JobId) {
         self.drop_unresolved(job);
         if !self.is_marked(job) {
             self.ended.push((self.sequence, marker(job)));

@@ -68,7 +68,8 @@ impl Model {
     pub(super) fn bring_forward(&mut self, twin: usize, new: &NewJob) {
         let (now, job) = (Timestamp::from_ms(self.now), &self.jobs[twin].job);
         let at = new.scheduled_at.unwrap_or(now).max(now);
-        if self.level >= 10 && at < due_at(job) {
+        let is_own = new.parent.is_none_or(|run| job.extra().parent == Some(run.job));
+        if self.level >= 10 && at < due_at(job) && is_own {
             drop(self.move_job(job.id, Some(at)));
         }
     }

@@ -1546,7 +1546,8 @@ export type RetryJobRequest = Message<"stint.v0.RetryJobRequest"> & {
   id: string;
 
   /**
-   * Repeating the call with the same key returns the same new job.
+   * Repeating the call with the same key returns the same job. A key that has changed a waiting job is remembered until
+   * 100,000 more jobs have finished or were retried, dismissed or updated.
    *
    * @generated from field: string idempotency_key = 2;
    */
@@ -1560,8 +1561,8 @@ export type RetryJobRequest = Message<"stint.v0.RetryJobRequest"> & {
   failed: boolean;
 
   /**
-   * Runs this job from the beginning, even if it has succeeded or has a retry. Without it, the call retries the latest
-   * job of that work, and is a conflict if that has succeeded, is running or is already due.
+   * Runs the latest try from the beginning, even if it has succeeded. It must have finished. Without this field, the call
+   * is a conflict if that has succeeded, is running or is already due.
    *
    * @generated from field: bool again = 4;
    */
@@ -1589,7 +1590,7 @@ export type RetryJobRequest = Message<"stint.v0.RetryJobRequest"> & {
   encodings?: StringMap | undefined;
 
   /**
-   * When the work is due. The default is now, but a first try whose parameters are corrected keeps its time.
+   * When the work is due. The default is now, but work that has never run keeps its time if its parameters are corrected.
    *
    * @generated from field: google.protobuf.Timestamp scheduled_at = 114;
    */

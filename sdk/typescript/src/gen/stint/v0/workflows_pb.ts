@@ -469,7 +469,7 @@ export const Workflows: GenService<{
     output: typeof ListRunsResponseSchema;
   },
   /**
-   * Starts a new run that adopts the successful steps and items of a finished one, and repeats the rest.
+   * Starts a new run that adopts the successful steps and items of the latest try, and repeats the rest.
    * POST /api/v0/jobs/{id}/resume
    *
    * @generated from rpc stint.v0.Workflows.ResumeJob
