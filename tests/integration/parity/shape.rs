@@ -152,7 +152,11 @@ fn value_to_json(value: &Value) -> Json {
 pub(super) fn normalized(json: Json, volatile_fields: &[&str]) -> Json {
     match json {
         Json::Object(fields) => {
-            let fields = fields.into_iter().map(|(name, field)| {
+            // v0 requires `nextRun`, so JSON has this time where gRPC has none.
+            let fields = fields
+                .into_iter()
+                .filter(|(name, it)| name != "nextRun" || it != "9999-01-01T00:00:00Z");
+            let fields = fields.map(|(name, field)| {
                 let field = normalized(field, volatile_fields);
                 let is_masked = volatile_fields.contains(&name.as_str()) && !is_default(&field);
                 (name, if is_masked { Json::from("masked") } else { field })
