@@ -5,6 +5,7 @@
 //!
 //! History has no index by tick. It has one by action and `scheduled_at`, and the first job of a tick is scheduled
 //! at the tick, with or without jitter. The cost depends on the number of ticks and not on the size of history.
+//! If dates identify the periods, it also looks at the ticks that the cron remembers from earlier schedules.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,11 +21,16 @@ use crate::limits::BACKFILL_KEYS_STEP;
 use crate::requests::handle::Requests;
 use crate::requests::read::decoded;
 
+/// How far apart the ticks of two schedules can be on one date.
+const SAME_DATE_MS: u64 = 50 * 60 * 60 * 1_000;
+
+type TickKey = (Option<Timestamp>, Option<Day>);
+
 /// The jobs of one cron, by scheduled time.
 pub(super) struct CronJobs {
     cron: Arc<Cron>,
     /// The sequence number and outcome of each tick's latest job. An unfinished job counts as the latest.
-    by_tick: BTreeMap<(Timestamp, Option<Day>), (u64, PeriodOutcome)>,
+    by_tick: BTreeMap<TickKey, (u64, PeriodOutcome)>,
 }
 
 impl Requests {
@@ -100,7 +106,7 @@ impl CronJobs {
         let periods = &cron.history.periods;
         let outcome = |tick: &ScheduledTime| {
             if !is_recorded(cron, *tick) {
-                return jobs.by_tick.get(&key_of(cron, *tick)).map(|(_, outcome)| *outcome);
+                return jobs.outcome(*tick);
             }
             let other = periods
                 .within(*tick)
@@ -118,17 +124,23 @@ impl CronJobs {
         if is_own && job.status != Status::Deleted {
             let own =
                 (if job.is_finished() { job.sequence } else { u64::MAX }, PeriodOutcome::of(job));
-            let latest =
-                self.by_tick.entry(key_of(&self.cron, job.scheduled_time())).or_insert(own);
+            let time = job.scheduled_time();
+            let has_date = time.is_period || job.extra().cron.is_some_and(|it| it.tick.is_some());
+            let latest = self.by_tick.entry(key_of(&self.cron, time, has_date)).or_insert(own);
             *latest = own.max(*latest);
         }
         is_own
     }
 
+    fn outcome(&self, tick: ScheduledTime) -> Option<PeriodOutcome> {
+        let keys = [false, true].map(|has_date| key_of(&self.cron, tick, has_date));
+        keys.iter().filter_map(|key| self.by_tick.get(key)).max().map(|(_, outcome)| *outcome)
+    }
+
     fn needs_job(&self, tick: ScheduledTime, rerun: Rerun) -> bool {
         let periods = &self.cron.history.periods;
-        match self.by_tick.get(&key_of(&self.cron, tick)) {
-            Some((_, outcome)) if !is_recorded(&self.cron, tick) => rerun.repeats(*outcome),
+        match self.outcome(tick) {
+            Some(outcome) if !is_recorded(&self.cron, tick) => rerun.repeats(outcome),
             Some(_) | None => periods.next_to_run(tick, rerun).is_some(),
         }
     }
@@ -141,7 +153,12 @@ impl CronJobs {
         ticks: &[Timestamp],
     ) -> Result<Result<(), Error>, StorageError> {
         let cron = Arc::clone(&self.cron);
-        let times = ticks.iter().flat_map(|tick| [tick.as_ms(), cron.with_jitter(*tick).as_ms()]);
+        let is_near = |at: &Timestamp| {
+            cron.history.periods.is_by_date
+                && ticks.iter().any(|tick| tick.as_ms().abs_diff(at.as_ms()) <= SAME_DATE_MS)
+        };
+        let times = ticks.iter().copied().chain(cron.history.known_ticks().filter(is_near));
+        let times = times.flat_map(|tick| [tick.as_ms(), cron.with_jitter(tick).as_ms()]);
         let times: BTreeSet<_> = times.collect();
         let mut ids = BTreeSet::new();
         for action in actions {
@@ -163,9 +180,11 @@ impl CronJobs {
     }
 }
 
-/// Identifies a tick. After a change of time zone, the same time can belong to another date.
-fn key_of(cron: &Cron, tick: ScheduledTime) -> (Timestamp, Option<Day>) {
-    (tick.at, cron.history.periods.is_by_date.then_some(tick.day))
+/// Identifies a tick, or with `has_date` all of its date if dates identify the periods. After a change of time zone, the
+/// same time can belong to another date.
+fn key_of(cron: &Cron, tick: ScheduledTime, has_date: bool) -> TickKey {
+    let day = cron.history.periods.is_by_date.then_some(tick.day);
+    ((day.is_none() || !has_date).then_some(tick.at), day)
 }
 
 fn is_recorded(cron: &Cron, tick: ScheduledTime) -> bool {

@@ -33,14 +33,15 @@ pub(super) fn read(ids: &[String], when: &str) -> Result<Option<After>, ApiError
 }
 
 /// Checks whether a repeated submission starts as the existing job does. The ids cannot be compared, because retries
-/// replace them.
+/// replace them. The predecessors of a schedule's job are its place in line, which no submission names.
 pub(super) fn is_same(job: &Job, new: &NewJob) -> bool {
     let outline = |after: &After| (after.jobs.len(), after.when);
     let wanted =
         if let Some(Start::After(after)) = new.start.as_deref() { Some(after) } else { None };
     let only =
         if let Some(Start::Only(step)) = new.start.as_deref() { Some(step.as_str()) } else { None };
-    job.after().map(outline) == wanted.map(outline) && job.only_step() == only
+    (job.extra().cron.is_some() || job.after().map(outline) == wanted.map(outline))
+        && job.only_step() == only
 }
 
 impl Api {

@@ -157,6 +157,22 @@ async fn a_key_runs_a_schedule_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_retry_waits_in_the_line_of_its_schedule() {
+    let cluster = TestCluster::start().await;
+    let cron = r#"{"action":"noop","schedule":"0 0 1 1 *","overlap":"wait"}"#;
+    cluster.post("/api/v0/crons", cron).await;
+    let first = id(&cluster.post("/api/v0/crons/noop/run", "{}").await);
+    let second = id(&cluster.post("/api/v0/crons/noop/run", "{}").await);
+    cluster.post(&format!("/api/v0/jobs/{second}/cancel"), "").await;
+    let path = format!("jobs/{second}/retry");
+    let retry = async || post_to(&cluster, &path, "Idempotency-Key: again\r\n", "{}").await;
+    let created = retry().await;
+    assert!(created.body.contains(&first.to_string()), "{created:?}");
+    assert_eq!(id(&retry().await), id(&created));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn keys_are_scoped_to_the_user() {
     let (cluster, admin) = TestCluster::closed().await;
     let mut jobs = Vec::new();

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use stint_core::{
-    AllowedDays, Cron, CronKind, CronKinds, Firing, ScheduledTime, Span, State, Timestamp,
+    AllowedDays, Cron, CronKind, CronKinds, Day, Firing, ScheduledTime, Span, State, Timestamp,
 };
 
 use super::timeline::just_before;
@@ -21,19 +21,22 @@ pub struct Replaced {
     /// The days that its calendars allow, if it has any.
     pub days: Option<AllowedDays>,
     pub kind: Option<CronKind>,
+    /// Whether its jobs divide their work by date, however many ticks a date has.
+    pub needs_dates: bool,
 }
 
 impl Replaced {
     pub fn new(state: &State, kinds: &CronKinds<'_>, cron: &Arc<Cron>) -> Self {
         let kind = cron.history.periods.kind.or_else(|| kinds.of(cron));
-        Self { cron: Arc::clone(cron), days: state.allowed_days(&cron.policy), kind }
+        let needs_dates = [kind, kinds.of(cron)].contains(&Some(CronKind::Dates));
+        Self { cron: Arc::clone(cron), days: state.allowed_days(&cron.policy), kind, needs_dates }
     }
 }
 
 impl Schedule {
     /// Returns the anchor for a cron that gets this schedule at `now`, and adds the times of the ticks that the change loses
-    /// to `undecided`. The anchor is earlier than `now` to keep the phase of `@every`, or if a tick that is alone on its
-    /// date moves to an hour that has passed.
+    /// to `undecided`. The anchor is earlier than `now` to keep the phase of `@every`, or if a date that still needs
+    /// its job has its ticks moved to hours that have passed.
     pub fn anchor_after(
         &self,
         previous: Option<&Replaced>,
@@ -49,21 +52,23 @@ impl Schedule {
         };
         let continued =
             old.as_ref().filter(|(_, old)| is_continued(old)).map(|(it, _)| it.cron.anchor);
+        let every = if let Ticks::Every(every) = self.ticks { Some(every) } else { None };
+        let origin = continued.or_else(|| Some(self.start()?.plus(Span::from_ms(1))));
+        let anchor = origin.zip(every).and_then(|(at, every)| latest_multiple(at, every, now));
+        let anchor = anchor.unwrap_or(now);
         let owed = old.zip(undecided).and_then(|((it, old), undecided)| {
-            let timeline = Timeline::new(old.clone(), it.cron.anchor, it.days.clone());
+            let timeline = Timeline::new(old, it.cron.anchor, it.days.clone());
             (undecided.times, undecided.kind) = (lost_times(&timeline, undecided), it.kind);
-            let is_by_date = it.kind == Some(CronKind::Dates) && old.is_at_most_daily(&it.cron);
             let last = undecided.passed.map(|passed| passed.last).or(it.cron.last_tick);
-            let owed = is_by_date.then(|| self.owed_ticks(&timeline, undecided, now))?;
+            let next = *undecided.ticks.first().filter(|_| it.needs_dates)?;
+            let owed = owed_ticks(&timeline, &Timeline::new(self.clone(), anchor, None), next, now);
             // Ticks stay in order, so one from before the last becomes a hole.
             let (early, late): (Vec<_>, Vec<_>) =
                 owed.into_iter().partition(|it| Some(it.at) <= last);
             undecided.times.extend(early);
-            late.first().map(|first| just_before(first.at))
+            late.first()?.at.as_ms().checked_sub(every.map_or(1, Span::as_ms))
         });
-        let Ticks::Every(every) = self.ticks else { return owed.unwrap_or(now) };
-        let origin = continued.or_else(|| Some(self.start()?.plus(Span::from_ms(1))));
-        origin.and_then(|origin| latest_multiple(origin, every, now)).unwrap_or(now)
+        owed.map_or(anchor, Timestamp::from_ms)
     }
 
     /// Checks whether the cron's next or last tick is alone on its date, whatever its calendars allow.
@@ -73,23 +78,27 @@ impl Schedule {
         !matches!(self.ticks, Ticks::Every(every) if every < DAY)
             && tick.is_none_or(|tick| timeline.is_alone_on_its_date(tick))
     }
+}
 
-    /// Returns the ticks that this schedule has had by `now` on dates for which the `old` one is not due yet.
-    fn owed_ticks(&self, old: &Timeline, undecided: &Firing, now: Timestamp) -> Vec<ScheduledTime> {
-        let Some(next) = undecided.ticks.first().filter(|_| !matches!(self.ticks, Ticks::Every(_)))
-        else {
-            return Vec::new();
-        };
-        let new = Timeline::new(self.clone(), now, None);
-        let upcoming = old.ticks(just_before(*next), Timestamp::from_ms(u64::MAX));
-        let owed = upcoming.take(OWED_DATES_MAX).filter_map(|tick| {
-            let day = old.day(tick);
-            let own = new.next_after(new.before(day)?)?;
-            (own <= now && new.day(own) == day && new.is_alone_on_its_date(own))
-                .then(|| new.time_of(own, None))
-        });
-        owed.collect()
-    }
+/// Returns the last tick of each date that the `new` schedule has passed by `now`, and that the `old` one has not begun
+/// before its `next` tick.
+fn owed_ticks(
+    old: &Timeline,
+    new: &Timeline,
+    next: Timestamp,
+    now: Timestamp,
+) -> Vec<ScheduledTime> {
+    let end = |timeline: &Timeline, day: Day| timeline.before(Day(day.0.saturating_add(1)));
+    let upcoming = std::iter::successors(old.next_after(just_before(next)), |tick| {
+        old.next_after(end(old, old.day(*tick))?)
+    });
+    let owed = upcoming.take(OWED_DATES_MAX).filter_map(|tick| {
+        let day = old.day(tick);
+        let has_begun = old.latest(just_before(tick)).is_some_and(|it| old.day(it) == day);
+        let own = new.latest(end(new, day)?)?;
+        (!has_begun && own <= now && new.day(own) == day).then(|| new.time_of(own, None))
+    });
+    owed.collect()
 }
 
 /// Returns the times of the undecided ticks on allowed days. One stands for all that are due already.

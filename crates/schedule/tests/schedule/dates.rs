@@ -96,7 +96,12 @@ fn only_a_new_start_or_interval_moves_its_ticks() {
         next_run: at("2027-01-19T09:00:00Z"),
         undecided: None,
     };
-    let old = Replaced { cron: Arc::new(Cron::new(new, Generation(1))), days: None, kind: None };
+    let old = Replaced {
+        cron: Arc::new(Cron::new(new, Generation(1))),
+        days: None,
+        kind: None,
+        needs_dates: false,
+    };
     for (text, starts, first) in [
         ("@every 2w", "2027-01-01", "2027-02-02T09:00:00Z"),
         ("@every 2w", "2027-01-02", "2027-01-30T00:00:00Z"),

@@ -5,6 +5,7 @@
 //! feature level. `STINT_PERIODS_SEEDS` sets the number of seeds, and `STINT_SCHEDULE_SEED` the first one.
 
 mod cluster;
+mod edits;
 mod model;
 
 use std::collections::BTreeSet;

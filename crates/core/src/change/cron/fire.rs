@@ -223,6 +223,13 @@ fn decide(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firing) 
         for (worker, fate) in fates {
             let record =
                 TickRecord { first: tick.at, last: tick.at, count: 1, at: now, fate, worker };
+            if let (TickOutcome::Fired(_), Some(time), Some(own)) =
+                (fate, time, firing.time_of(tick.at))
+                && cron.history.periods.is_by_date
+            {
+                let free = |cron: &mut Cron| cron.history.periods.free_earlier_dates(time, own);
+                state.crons.change(&firing.cron, free);
+            }
             pass(state, firing, &record, before);
             before = if leaves_time(cron, &record) { before } else { Some(tick.at) };
             add(&mut records, record);

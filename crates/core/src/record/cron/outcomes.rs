@@ -58,6 +58,19 @@ impl Periods {
         displaced
     }
 
+    /// Frees the dates on which the schedule has got a tick since the previous job. The new job for `time` has taken them
+    /// over, but is told only its own. `own` is the same tick in the current schedule.
+    pub(crate) fn free_earlier_dates(&mut self, time: ScheduledTime, own: ScheduledTime) {
+        let Some(after) = own.previous.filter(|at| Some(*at) > time.previous) else { return };
+        let days = whole_days(TimeRange { after, until: own.at }).max(1);
+        if let Some(taken) = self.period(time, Unfinished).filter(|it| days < it.days)
+            && self.all.iter().any(|it| it.outcome == Unfinished && it.contains(&taken))
+        {
+            self.clear(&taken, |_| true);
+            self.record(TickPeriod { days, ..taken }, &[]);
+        }
+    }
+
     /// Records the end of a job. `others` are the periods of the cron's unfinished jobs.
     pub(crate) fn end(&mut self, mut new: TickPeriod, has_started: bool, others: &[ScheduledTime]) {
         if new.outcome == Succeeded {

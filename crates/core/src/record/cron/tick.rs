@@ -193,6 +193,12 @@ pub struct TickHistory {
 }
 
 impl TickHistory {
+    /// Returns times at which this or an earlier schedule had a tick. History may have jobs there that the periods lack.
+    pub fn known_ticks(&self) -> impl Iterator<Item = Timestamp> {
+        let starts = self.periods.all.iter().map(|it| it.after);
+        starts.chain(self.periods.end).chain(self.records.iter().map(|it| it.first))
+    }
+
     /// Appends a record. Consecutive skips for the same reason are merged, so a long outage does not evict
     /// all other records.
     pub(crate) fn add(&mut self, record: TickRecord) {

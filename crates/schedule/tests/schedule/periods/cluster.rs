@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use stint_core::{
     ActionOffer, BackfillChange, BackfillId, BackfillTicks, CapacityMap, Command, Cron, CronId,
-    CronKinds, CronPolicy, Day, Declare, DeclaredChange, DeclaredOffer, Epoch, Event, Exit,
-    ExitCause, Feature, Finished, Incarnation, Job, JobId, JobSpec, Level, NewBackfill, NewCron,
-    NewJob, NewJobExtra, Offer, PeriodOutcome, Previous, Profile, Refusal, Registration, Reply,
-    Rerun, RunOptions, ScheduledTime, Span, State, Timestamp, WorkerId,
+    CronKind, CronKinds, CronPolicy, Day, Declare, DeclaredChange, DeclaredOffer, Epoch, Event,
+    Exit, ExitCause, Feature, Finished, Incarnation, Job, JobId, JobSpec, Level, NewBackfill,
+    NewCron, NewJob, NewJobExtra, Offer, PeriodOutcome, Previous, Profile, Refusal, Registration,
+    Reply, Rerun, RunOptions, ScheduledTime, Span, State, Timestamp, WorkerId,
 };
 use stint_schedule::{
     Hole, PastRange, Replaced, Schedule, Timeline, add_times, plan_firing, plan_kind, undecided,
@@ -148,7 +148,11 @@ impl Cluster {
         policy.except.insert("holidays".to_owned());
         let hours: Vec<_> = plan.hours.iter().map(i8::to_string).collect();
         let text = format!("0 {} * * *", hours.join(","));
-        let schedule = Schedule::parse(&text, Some(plan.zone)).unwrap().within(&policy).unwrap();
+        self.put_text(text, plan.zone, policy, retries);
+    }
+
+    pub(super) fn put_text(&mut self, text: String, zone: &str, policy: CronPolicy, retries: u32) {
+        let schedule = Schedule::parse(&text, Some(zone)).unwrap().within(&policy).unwrap();
         let kinds = CronKinds::new(&self.state);
         let mut previous =
             self.state.crons().next().map(|it| Replaced::new(&self.state, &kinds, it));
@@ -156,6 +160,7 @@ impl Cluster {
         if let Some(previous) = previous.as_mut().filter(|_| self.is_old()) {
             // Version 0.4.0 knows the kind only from a firing.
             previous.kind = previous.cron.history.periods.kind;
+            previous.needs_dates = previous.kind == Some(CronKind::Dates);
         }
         let anchor = schedule.anchor_after(previous.as_ref(), undecided.as_mut(), self.now);
         let new = NewCron {
@@ -166,7 +171,7 @@ impl Cluster {
             spec: previous.map_or_else(|| JobSpec::of("bill"), |it| it.cron.spec.clone()),
             retries: Some(retries),
             schedule: text,
-            time_zone: Some(plan.zone.to_owned()),
+            time_zone: Some(zone.to_owned()),
             policy,
             anchor,
             next_run: schedule.first_run(anchor).unwrap(),
@@ -212,8 +217,14 @@ impl Cluster {
         let (periods, timeline) = (&cron.history.periods, self.timeline());
         let needs_job = |tick: &ScheduledTime| {
             let jobs = self.finished.values().chain(self.state.jobs());
-            let is_same =
-                |it: ScheduledTime| it.at == tick.at && (it.day == tick.day || !periods.is_by_date);
+            let is_same = |it: ScheduledTime| {
+                let is_known = it.is_period && cron.history.known_ticks().any(|at| at == it.at);
+                if periods.is_by_date {
+                    it.day == tick.day && (it.at == tick.at || is_known)
+                } else {
+                    it.at == tick.at
+                }
+            };
             let job = jobs.filter(|job| self.has_history && is_same(job.scheduled_time()));
             match job.max_by_key(|job| job.sequence).filter(|_| periods.within(*tick).count() == 0)
             {
