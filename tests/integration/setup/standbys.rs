@@ -138,7 +138,7 @@ fn the_hold_of_a_restore_is_listed_as_maintenance() {
     site.prepare_peer(0, &[0]);
     site.serve(0);
     site.wait_for_peers(1);
-    site.admin(&["job", "submit", "noop", "--at=1h"]).succeeds();
+    site.admin(&["job", "submit", "noop", "--capacity=none=1"]).succeeds();
     site.admin(&["backup", &site.path(0, "backups/nightly.backup")]).succeeds();
     site.wipe(0);
     site.serve(0);
