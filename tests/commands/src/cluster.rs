@@ -260,7 +260,7 @@ impl Cluster {
 }
 
 /// Returns the text around the first place where two states are printed differently.
-fn first_difference(one: &State, other: &State) -> String {
+pub(crate) fn first_difference(one: &State, other: &State) -> String {
     const CONTEXT: usize = 600;
     let texts = [one, other].map(|state| format!("{state:?}"));
     let same = texts[0].chars().zip(texts[1].chars()).take_while(|(a, b)| a == b).count();

@@ -408,5 +408,10 @@ pub(crate) fn check_idempotent(mut state: State, input: Input<'_>) -> Checked {
     let events = input.tick().apply_to(&mut ticked).events;
     let again = input.apply_to(&mut state);
     let holds = again.reply.is_ok() && again.events == events && state == ticked;
-    ensure(holds, || format!("the repeated command had an effect: {again:?}"))
+    ensure(holds, || {
+        format!(
+            "the repeated command had an effect: {again:?}{}",
+            crate::cluster::first_difference(&state, &ticked)
+        )
+    })
 }

@@ -31,11 +31,14 @@ pub(crate) fn fire(state: &mut State, events: &mut Events, firings: Vec<Firing>)
     let mut budget = Allowance::FULL;
     for mut firing in firings {
         let cron = state.crons.get(&firing.cron).map(Arc::clone);
-        if cron.as_ref().is_some_and(|cron| firing.moves(cron)) {
+        let moves = cron.as_ref().is_some_and(|cron| firing.moves(cron));
+        if moves {
             let moved = state.crons.change(&firing.cron, |cron| cron.next_run = firing.next_run);
             events.extend(moved.map(Event::CronChanged));
-        } else if cron.as_ref().is_some_and(|cron| firing.states_kind(cron)) {
-            if state.level.supports(Feature::PeriodOutcomes) {
+        }
+        // A repeated move looks like a firing that only states the kind.
+        if moves || cron.as_ref().is_some_and(|cron| firing.states_kind(cron)) {
+            if state.level.supports(Feature::PeriodOutcomes) && firing.kind.is_some() {
                 set_kind(state, &firing);
             }
         } else if let Some(cron) = cron.filter(|cron| firing.is_valid_for(cron, state.now))
