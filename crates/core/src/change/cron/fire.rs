@@ -31,13 +31,13 @@ pub(crate) fn fire(state: &mut State, events: &mut Events, firings: Vec<Firing>)
     let mut budget = Allowance::FULL;
     for mut firing in firings {
         let cron = state.crons.get(&firing.cron).map(Arc::clone);
-        let moves = cron.as_ref().is_some_and(|cron| firing.moves(cron));
-        if moves {
+        let is_move = cron.as_ref().is_some_and(|cron| firing.moves(cron));
+        if is_move {
             let moved = state.crons.change(&firing.cron, |cron| cron.next_run = firing.next_run);
             events.extend(moved.map(Event::CronChanged));
         }
         // A repeated move looks like a firing that only states the kind.
-        if moves || cron.as_ref().is_some_and(|cron| firing.states_kind(cron)) {
+        if is_move || cron.as_ref().is_some_and(|cron| firing.states_kind(cron)) {
             if state.level.supports(Feature::PeriodOutcomes) && firing.kind.is_some() {
                 set_kind(state, &firing);
             }
