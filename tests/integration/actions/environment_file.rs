@@ -36,6 +36,28 @@ fn each_job_reads_its_files() {
     );
     assert!(job.rest.contains("shop.env: line 3: ignored"), "{job:?}");
 
+    for name in ["a", "a-b"] {
+        fs::create_dir(dir.path().join(name)).expect("I/O error");
+        let text = format!("{}C={name}", "B=1 # note\n".repeat(12));
+        fs::write(dir.path().join(name).join("x"), text).expect("I/O error");
+    }
+    let patterns = ["*/x", "[^b]/x", "[[:alpha:]]/x"];
+    let actions = patterns.into_iter().enumerate().map(|(number, pattern)| {
+        let path = dir.path().join(pattern);
+        format!(
+            "[actions.p{number}]\nshell = 'printenv C'\nenvironment_file = '-{}'",
+            path.display()
+        )
+    });
+    cluster.apply(&format!("set = 'patterns'\n{}", actions.collect::<Vec<_>>().join("\n")));
+    let [sorted, negated, class] = [0, 1, 2].map(|number| {
+        wait_for_finish(&cluster, &cluster.submit(0, &format!(r#"{{"action":"p{number}"}}"#)))
+    });
+    assert_eq!(sorted.out, ["a"]);
+    assert!(sorted.rest.contains("a/x: and 2 more"), "{sorted:?}");
+    negated.assert_failed("is not supported in a pattern");
+    class.assert_failed("is not supported in a pattern");
+
     fs::remove_file(&file).expect("I/O error");
     std::os::unix::fs::symlink(&cluster.replicas[0].config, &file).expect("I/O error");
     run().assert_failed("belongs to stint");

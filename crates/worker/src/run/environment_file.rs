@@ -13,6 +13,9 @@ use stint_declare::Action;
 use super::Context;
 use crate::limits::ENVIRONMENT_NOTES_MAX;
 
+/// The syntax that systemd's patterns and those of `glob` read differently.
+const UNSUPPORTED: [&str; 7] = ["{", "**", "\\", "[^", "[:", "[=", "[."];
+
 /// Adds the variables of the action's files, and returns notes about doubtful lines. `is_hidden` says whether a
 /// path is out of the job's reach.
 pub(super) fn add(
@@ -49,18 +52,24 @@ pub(super) fn add(
             }
             let doubts = found.doubts.iter().take(ENVIRONMENT_NOTES_MAX);
             notes.extend(doubts.map(|(line, why)| failed(&format!("line {line}: {why}"))));
+            let more = found.doubts.len().saturating_sub(ENVIRONMENT_NOTES_MAX);
+            if more > 0 {
+                notes.push(failed(&format!("and {more} more")));
+            }
         }
     }
     Ok(notes)
 }
 
-/// Returns the files that match a pattern, in alphabetical order, or the path itself if it is none.
+/// Returns the files that match a pattern, in the order of their paths' bytes, or the path itself if it is none.
 fn expand(path: &str) -> Result<Vec<PathBuf>, String> {
     if !path.contains(['*', '?', '[', '{']) || Path::new(path).exists() {
         return Ok(vec![path.into()]);
     }
-    if path.contains('{') || path.contains("**") {
-        return Err("braces and ** are not supported in a pattern; list each directory".to_owned());
+    if let Some(syntax) = UNSUPPORTED.into_iter().find(|syntax| path.contains(*syntax)) {
+        return Err(format!(
+            "`{syntax}` is not supported in a pattern; use *, ?, [a-z] or [!a-z], or list each file"
+        ));
     }
     let pattern =
         Pattern::new(&Path::new(path).components().collect::<PathBuf>().to_string_lossy())
@@ -70,6 +79,8 @@ fn expand(path: &str) -> Result<Vec<PathBuf>, String> {
     let found = glob::glob(path).map_err(|error| error.to_string())?;
     let mut found: Vec<_> = found.collect::<Result<_, _>>().map_err(|error| error.to_string())?;
     found.retain(|path| pattern.matches_path_with(path, options));
+    // Paths compare by components, which would put `a/x` before `a-b/x`.
+    found.sort_by(|one, other| one.as_os_str().cmp(other.as_os_str()));
     Ok(found)
 }
 
