@@ -45,8 +45,8 @@ pub(super) fn check<'a>(
             remove_subject(file.to_mut(), subject);
         } else {
             let what = format!(
-                "{subject} belongs to the set \"{owner}\": rename it, or move it to \"{}\" with --take-over \
-                 (takeOver in the API)",
+                "{subject} belongs to the set \"{owner}\": rename it to keep both. If this file is meant to \
+                 replace it, move it to \"{}\" with --take-over (takeOver in the API)",
                 wanted.set
             );
             refused.push((keys_of(subject), what));
