@@ -111,7 +111,9 @@ pub use disconnect::{
     Previous,
 };
 pub(crate) use environment::unpassable_parameter;
-pub use environment::{check_environment, fits_environment, variable_name};
+pub use environment::{
+    check_environment, check_large_environment, fits_environment, variable_name,
+};
 pub use event::{Event, Topic};
 pub use exemption::Exemption;
 pub use failure::{CauseId, FailedJob, FailureGroup, FailureKey, LastError, RemovedWork};

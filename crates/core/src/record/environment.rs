@@ -23,6 +23,14 @@ pub fn check_environment(parameters: &Parameters) -> Result<(), Mismatch> {
     unpassable_parameter(parameters, false).map_or(Ok(()), |invalid| Err(invalid.into()))
 }
 
+/// Like [`check_environment`], for an action that may have large values.
+///
+/// # Errors
+/// Returns the first parameter that contains NUL or collides with another.
+pub fn check_large_environment(parameters: &Parameters) -> Result<(), Mismatch> {
+    unpassable_parameter(parameters, true).map_or(Ok(()), |invalid| Err(invalid.into()))
+}
+
 /// Checks whether parameters are small enough for environment variables. Large values are otherwise passed in a file.
 pub fn fits_environment(parameters: &Parameters) -> bool {
     parameters.bytes() <= count(PARAMETER_BYTES_MAX)

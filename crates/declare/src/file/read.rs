@@ -7,7 +7,7 @@ use std::ops::Range;
 use stint_core::limits::CALENDAR_DAYS_MAX;
 use stint_core::{
     ActionName, Alerts, Mismatch, Notify, Parameters, Rule, RuleKey, SET_DEFAULT, ScheduleName,
-    SetName, Subject, TeamName, check_environment,
+    SetName, Subject, TeamName, check_environment, check_large_environment,
 };
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
@@ -354,18 +354,25 @@ impl Reader {
             let mut err = |what: &str| {
                 errors.push((*source, KeyError::new(place, &format!("{path}.{what}"))));
             };
-            if let Err(Mismatch { parameter, problem }) = check_environment(&schedule.parameters) {
-                err(&format!("parameters: the parameter {parameter:?} {problem}"));
-            }
-            if self.actions.get(action).is_some_and(|(known, _)| known.workflow.is_some())
+            let known = self.actions.get(action).map(|(known, _)| known);
+            if known.is_some_and(|known| known.workflow.is_some())
                 && let Some(key) = workflow::unsupported_key(schedule)
             {
                 err(&format!("{key}: this does not apply to a workflow; set it on a step"));
             }
+            // A manual schedule can be older than its action. The cluster checks it if the file changes it.
+            if schedule.is_manual {
+                continue;
+            }
+            // Only the cluster knows the limits of an action that is declared elsewhere.
+            let may_be_large = known.is_none_or(|known| known.application.values.is_large);
+            let check = if may_be_large { check_large_environment } else { check_environment };
+            if let Err(Mismatch { parameter, problem }) = check(&schedule.parameters) {
+                err(&format!("parameters: the parameter {parameter:?} {problem}"));
+            }
             // The schedules are sorted by action, so its rules are compiled only once.
             if rules.as_ref().is_none_or(|(of, _)| *of != action) {
-                let known = self.actions.get(action);
-                rules = known.map(|(known, _)| (action, known.all_declarations().into()));
+                rules = known.map(|known| (action, known.all_declarations().into()));
             }
             let Some((_, rules)) = &mut rules else { continue };
             let mut merged = schedule.parameters.clone();
