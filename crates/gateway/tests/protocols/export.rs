@@ -9,6 +9,9 @@ use crate::harness::TestCluster;
 
 const SETS: [&str; 4] = ["billing", "default", "shop", "a.b"];
 
+/// The keys of an action that takes large values.
+const LARGE: &str = "command = ['/bin/true']\nreuse = 10\ndescribe = true\nlarge_values = true\n";
+
 /// The files of some sets. Each item refers only to earlier ones, of any set.
 #[derive(Default)]
 struct Files {
@@ -64,6 +67,21 @@ impl Files {
         self.file(set)
     }
 
+    /// Adds the action `large`, and to any set a schedule whose value fits no environment. Returns both files.
+    fn add_large(&mut self, rng: &mut Rng, sets: usize) -> Vec<String> {
+        let schedule = format!(
+            "[[actions.large.schedules]]\nschedule = '0 0 29 2 *'\nparameters.payload = '{}'\n",
+            "x".repeat(140_000)
+        );
+        let mut files = Vec::new();
+        for text in [format!("[actions.large]\napplication = 'large'\n{LARGE}"), schedule] {
+            let set = rng.index(sets);
+            self.texts[set].push_str(&text);
+            files.push(self.file(set));
+        }
+        files
+    }
+
     fn file(&self, set: usize) -> String {
         format!("set = '{}'\n{}", SETS[set], self.texts[set])
     }
@@ -90,6 +108,25 @@ async fn schedules(cluster: &TestCluster) -> Vec<Value> {
     all["crons"].as_array().expect("a list").iter().map(own).collect()
 }
 
+/// A manual schedule stays when its action changes, and must not make the cluster refuse its own export.
+async fn check_outdated_schedule(cluster: &TestCluster) {
+    let file = |name: &str| {
+        format!(
+            "set = 'pay'\n[actions.pay]\napplication = 'pay'\n{LARGE}parameters.{name}.required = true\n"
+        )
+    };
+    apply(cluster, &file("euros")).await;
+    let parameters = json!({"euros": "5".repeat(140_000)});
+    let cron = json!({"action": "pay", "schedule": "0 0 29 2 *", "parameters": parameters});
+    assert_eq!(cluster.post("/api/v0/crons", &cron.to_string()).await.status, 202);
+    apply(cluster, &file("cents")).await;
+    let exported = export(cluster).await;
+    assert_eq!(apply(cluster, &exported).await, json!([]));
+    let changed = json!({"text": exported.replace("euros", "pounds")}).to_string();
+    let refusal = cluster.post("/api/v0/declarations", &changed).await;
+    assert_eq!(refusal.status, 400, "{refusal:?}");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn export_and_apply_are_inverses() {
     for seed in 0..seeds(16) {
@@ -98,6 +135,11 @@ async fn export_and_apply_are_inverses() {
         let sets = SETS.len() - usize::try_from(seed).expect("a small number") % SETS.len();
         for number in 0..24 {
             apply(&first, &files.grow(&mut rng, &format!("n{number}"), sets)).await;
+        }
+        if seed % 4 == 1 {
+            for file in files.add_large(&mut rng, sets) {
+                apply(&first, &file).await;
+            }
         }
         for action in files.actions.iter().map(String::as_str).take(2).chain(["noop"]) {
             let cron = json!({
@@ -118,6 +160,9 @@ async fn export_and_apply_are_inverses() {
             );
         }
         assert_eq!(schedules(&second).await, schedules(&first).await, "seed {seed}");
+        if seed == 0 {
+            check_outdated_schedule(&first).await;
+        }
         tokio::join!(first.stop(), second.stop());
     }
 }

@@ -408,9 +408,9 @@ impl Model {
             // Finished jobs are the history's concern.
             None => {
                 if self.level >= 10 {
-                    self.mark_handled(id)
+                    self.mark_handled(id);
                 } else {
-                    self.drop_unresolved(id)
+                    self.drop_unresolved(id);
                 }
                 self.events.push(Event::Deleted(id));
             }
