@@ -2,6 +2,8 @@ package app
 
 import (
 	"context"
+	"crypto/rand"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"os"
@@ -80,11 +82,19 @@ func (a Application) submit(ctx context.Context, client *stint.Client, request *
 		return nil, err
 	}
 	_, isOwn := served.Actions[request.Action]
+	// All tries share a key, because a copy of a refused call may have been applied.
+	if isOwn && request.IdempotencyKey == "" {
+		var random [16]byte
+		if _, err := rand.Read(random[:]); err != nil {
+			return nil, err
+		}
+		request.IdempotencyKey = hex.EncodeToString(random[:])
+	}
 	for seconds := 0; ; seconds++ {
 		submitted, err := client.SubmitJob(ctx, request)
 		var refusal *stint.RefusedError
 		isUndeclared := errors.As(err, &refusal) && (refusal.Code == "NOT_AUTHORIZED" || refusal.Code == "NO_SUCH_ACTION")
-		if !isOwn || !isUndeclared || refusal.IsRepetition || seconds == deploymentWaitSeconds {
+		if !isOwn || !isUndeclared || seconds == deploymentWaitSeconds {
 			return submitted, err
 		} else if seconds == 0 {
 			fmt.Fprintf(os.Stderr, "stint: waiting for `deploy` to declare %s: %v\n", request.Action, err)

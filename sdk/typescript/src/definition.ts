@@ -54,17 +54,19 @@ export function defineJob<Payload = void, Output = void>(
   const [format, { version }] = [new PayloadFormat(action, options), options];
   return {
     action,
-    submit: async (client, payload, given) =>
-      handleOf(format, client, await onceDeployed(action, () => client.submit(action, format.write(payload), given))),
+    submit: async (client, payload, given) => {
+      const job = await onceDeployed(action, given, (it) => client.submit(action, format.write(payload), it));
+      return handleOf(format, client, job);
+    },
     submitAndWait: async (client, payload, given) => {
-      const job = await onceDeployed(action, () =>
-        client.submitAndWait(action, format.write(payload), { ...given, followRetries: true }),
+      const job = await onceDeployed(action, given, (it) =>
+        client.submitAndWait(action, format.write(payload), { ...it, followRetries: true }),
       );
       return outputOf<Output>(format, await client.resultOf(job));
     },
     submitAll: async (client, payloads, given) => {
       const all = Array.from(payloads, (payload) => format.write(payload));
-      const ids = await onceDeployed(action, () => client.submitAll(action, all, given));
+      const ids = await onceDeployed(action, given, (it) => client.submitAll(action, all, it));
       const waits = new SharedWaits(client);
       return ids.map((id) => handleOf(format, client, { id }, waits));
     },

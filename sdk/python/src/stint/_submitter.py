@@ -4,6 +4,7 @@ import asyncio
 import functools
 import os
 import sys
+import uuid
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from typing import Any, Generic, ParamSpec, Self, TypeVar, Unpack
@@ -118,21 +119,27 @@ class Submitter(ABC, Generic[P, R]):
             raise TypeError("session= applies only to submit_on_commit")
         return self._options
 
-    async def _once_deployed(self, client: AsyncClient, send: Callable[[], Awaitable[T]]) -> T:
+    async def _once_deployed(
+        self, client: AsyncClient, options: Submission, send: Callable[[Submission], Awaitable[T]]
+    ) -> T:
         """Lets a job wait if its worker has the code of this action before the cluster has its declaration."""
+        if not self._is_being_deployed():
+            return await send(options)
+        # All tries share a key, because a copy of a refused call may have been applied.
+        options = {**options, "idempotency_key": options.get("idempotency_key") or str(uuid.uuid4())}
         for tries in range(int(limits.DEPLOYMENT_TIMEOUT / limits.DEPLOYMENT_POLL_INTERVAL)):
             try:
-                return await send()
+                return await send(options)
             except errors.Refused as refusal:
-                if not (is_undeclared(refusal) and self._is_being_deployed()):
+                if not is_undeclared(refusal):
                     raise
                 if not tries:
                     print(f"stint: waiting for `deploy` to declare {self.name}: {refusal}", file=sys.stderr)
             await client._transport.sleep(limits.DEPLOYMENT_POLL_INTERVAL)
-        return await send()
+        return await send(options)
 
     async def _submit(self, client: AsyncClient, parameters: dict[str, str], options: Submission) -> AsyncHandle[R]:
-        job = await self._once_deployed(client, lambda: client.submit(self.name, parameters, **options))
+        job = await self._once_deployed(client, options, lambda it: client.submit(self.name, parameters, **it))
         return AsyncHandle(job.id, client, self, job.existing)
 
     def _encode_mapping(self, arguments: Any) -> dict[str, str]:
@@ -148,12 +155,12 @@ class Submitter(ABC, Generic[P, R]):
 
     async def _submit_all(self, client: AsyncClient, calls: Iterable[Mapping[str, object]]) -> list[AsyncHandle[R]]:
         parameters = [self._encode_mapping(call) for call in calls]
-        ids = await self._once_deployed(client, lambda: client.submit_all(self.name, parameters, **self._now()))
+        ids = await self._once_deployed(client, self._now(), lambda it: client.submit_all(self.name, parameters, **it))
         return [AsyncHandle(id, client, self) for id in ids]
 
     async def _submit_and_wait(self, client: AsyncClient, parameters: dict[str, str]) -> R:
         job: v0.Job = await self._once_deployed(
-            client, lambda: client.submit_and_wait(self.name, parameters, **self._now())
+            client, self._now(), lambda it: client.submit_and_wait(self.name, parameters, **it)
         )
         handle: AsyncHandle[R] = AsyncHandle(job.id, client, self)
         return await handle._result_of(job)
@@ -175,7 +182,7 @@ class Submitter(ABC, Generic[P, R]):
 
 def is_undeclared(refusal: errors.Refused) -> bool:
     """Returns whether a submission may have been refused because its action does not exist."""
-    return refusal.code in ("NOT_AUTHORIZED", "NO_SUCH_ACTION") and not refusal.is_repetition
+    return refusal.code in ("NOT_AUTHORIZED", "NO_SUCH_ACTION")
 
 
 @functools.lru_cache(limits.SHARED_CLIENTS_MAX)

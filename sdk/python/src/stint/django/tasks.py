@@ -109,7 +109,7 @@ class Backend(BaseTaskBackend):  # type: ignore[misc]
                 if action and markers is not None:
                     return run(client.submit(action, parameters | markers, **options)).id
             except errors.Refused as refusal:
-                if not is_undeclared(refusal):
+                if refusal.is_repetition or not is_undeclared(refusal):
                     raise
             return run(client.submit(function.name, parameters, **options)).id
 
