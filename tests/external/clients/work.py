@@ -40,14 +40,7 @@ def model(operation: str, state: str) -> tuple[object, str, int]:
         case "get", _:
             return ("latest", 3), state, 3
         case "tries", _:
-            return (
-                [
-                    *["deleted" if state == "deleted" else "error"] * 2,
-                    STATUS.get(state, state),
-                ],
-                state,
-                3,
-            )
+            return [*["deleted" if state == "deleted" else "error"] * 2, STATUS.get(state, state)], state, 3
         case "wait", _:
             return STATUS.get(final, final), final, 3
         case "result", _:
@@ -57,9 +50,7 @@ def model(operation: str, state: str) -> tuple[object, str, int]:
         case "delete", _:
             return "ok", "deleted", 3
         case "cancel", _:
-            return (
-                ("ok", "canceled", 3) if state in UNFINISHED else ("conflict", state, 3)
-            )
+            return ("ok", "canceled", 3) if state in UNFINISHED else ("conflict", state, 3)
         case _, "deleted":
             return "missing", state, 3
         case "after", _:
@@ -110,7 +101,8 @@ backoff = "1h"
 shell = "false"
 
 [actions.pipeline]
-steps.first = { action = "gated", parameters = { gate = "{param:gate}" } }
+parameters.gate = {}
+steps.first = { action = "gated", parameters = { gate = "{gate}" } }
 steps.second = { action = "noop", after = "first" }
 
 [actions.parent]
@@ -132,16 +124,9 @@ class Work:
 
     @classmethod
     def create(cls, cluster: Cluster, state: str, gate: Path) -> "Work":
-        job = cluster.call(
-            "/jobs",
-            {"action": "work", "parameters": {"state": state, "gate": str(gate)}},
-        )
+        job = cluster.call("/jobs", {"action": "work", "parameters": {"state": state, "gate": str(gate)}})
         work = cls(cluster, job["id"], gate)
-        reached = {
-            "canceled": "waiting",
-            "deleted": "waiting",
-            "dismissed": "failed",
-        }.get(state, state)
+        reached = {"canceled": "waiting", "deleted": "waiting", "dismissed": "failed"}.get(state, state)
         work.reach(reached, 3)
         last = work.tries()[-1]["id"]
         if state == "running":
@@ -150,19 +135,12 @@ class Work:
             for job in reversed(work.tries()):
                 cluster.call(f"/jobs/{job['id']}", method="DELETE")
         elif state != reached:
-            cluster.call(
-                f"/jobs/{last}/{'cancel' if state == 'canceled' else 'dismiss'}",
-                method="POST",
-            )
+            cluster.call(f"/jobs/{last}/{'cancel' if state == 'canceled' else 'dismiss'}", method="POST")
         return work
 
     @classmethod
-    def submit(
-        cls, cluster: Cluster, action: str, gate: Path, **fields: object
-    ) -> "Work":
-        job = cluster.call(
-            "/jobs", {"action": action, "parameters": {"gate": str(gate)}, **fields}
-        )
+    def submit(cls, cluster: Cluster, action: str, gate: Path, **fields: object) -> "Work":
+        job = cluster.call("/jobs", {"action": action, "parameters": {"gate": str(gate)}, **fields})
         return cls(cluster, job["id"], gate)
 
     def wait(self) -> Any:
@@ -179,40 +157,21 @@ class Work:
         tries = self.tries()
         last = tries[-1]
         if last["status"] == "deleted":
-            return "deleted" if all(
-                it["status"] == "deleted" for it in tries
-            ) else "partly deleted", len(tries)
-        state = {"error": "failed", "cancel": "canceled"}.get(
-            last["status"], last["status"]
-        )
-        state = (
-            "dismissed"
-            if last.get("dismissed")
-            else "moved"
-            if last["scheduledAt"] == LATER
-            else state
-        )
+            return "deleted" if all(it["status"] == "deleted" for it in tries) else "partly deleted", len(tries)
+        state = {"error": "failed", "cancel": "canceled"}.get(last["status"], last["status"])
+        state = "dismissed" if last.get("dismissed") else "moved" if last["scheduledAt"] == LATER else state
         return state, len(tries)
 
     def reach(self, state: str, tries: int) -> None:
         try:
-            wait_until(
-                state,
-                lambda: self.observe() == (state, tries),
-                seconds=TIMEOUT_SECONDS,
-                pause=0.1,
-            )
+            wait_until(state, lambda: self.observe() == (state, tries), seconds=TIMEOUT_SECONDS, pause=0.1)
         except RuntimeError:
-            raise AssertionError(
-                f"the work is {self.observe()}, expected {(state, tries)}"
-            ) from None
+            raise AssertionError(f"the work is {self.observe()}, expected {(state, tries)}") from None
 
     def release(self) -> None:
         """Lets the work succeed, by the id of its last try."""
         self.gate.touch()
-        if (last := self.tries()[-1])["status"] != "running" and last[
-            "status"
-        ] != "done":
+        if (last := self.tries()[-1])["status"] != "running" and last["status"] != "done":
             self.cluster.call(f"/jobs/{last['id']}/retry", method="POST")
 
 
@@ -222,31 +181,19 @@ def lines_of(url: str) -> list[str]:
 
 
 def http(cluster: Cluster, operation: str, id: str) -> Any:
-    path, waited = (
-        f"/jobs/{id}",
-        f"/jobs/{id}?followRetries=true&wait={TIMEOUT_SECONDS}s",
-    )
+    path, waited = f"/jobs/{id}", f"/jobs/{id}?followRetries=true&wait={TIMEOUT_SECONDS}s"
     calls: dict[str, Callable[[], object]] = {
         "get": lambda: cluster.call(path),
-        "tries": lambda: [
-            it["status"] for it in cluster.call(f"{path}/attempts").get("tries", [])
-        ],
+        "tries": lambda: [it["status"] for it in cluster.call(f"{path}/attempts").get("tries", [])],
         "wait": lambda: cluster.call(waited)["status"],
         "result": lambda: cluster.call(waited).get("result"),
-        "follow": lambda: lines_of(
-            f"{cluster.replicas[0].url}/api/v0{path}/logs?stream=true&followRetries=true"
-        ),
+        "follow": lambda: lines_of(f"{cluster.replicas[0].url}/api/v0{path}/logs?stream=true&followRetries=true"),
         "after": lambda: cluster.call("/jobs", {"action": "noop", "after": [id]})["id"],
     }
     try:
         if operation in calls:
             return calls[operation]()
-        routes = {
-            "delete": "",
-            "retry at": "/retry",
-            "update": "/retry?update=true",
-            "again": "/retry?again=true",
-        }
+        routes = {"delete": "", "retry at": "/retry", "update": "/retry?update=true", "again": "/retry?again=true"}
         route = routes.get(operation, f"/{operation}")
         body = {"scheduledAt": LATER} if operation in ("retry at", "update") else None
         cluster.call(path + route, body, method="POST" if route else "DELETE")
@@ -263,44 +210,25 @@ def command_line(cluster: Cluster, operation: str, id: str) -> Any:
         "after": ["submit", "noop", "--after", id],
         "retry at": ["retry", id, "--at", LATER],
     }.get(operation, [operation, id])
-    command = cluster.command(
-        "--output=json", f"--timeout={TIMEOUT_SECONDS}s", "job", *arguments
-    )
-    done = subprocess.run(
-        command, capture_output=True, text=True, env=ENVIRONMENT, check=False
-    )
+    command = cluster.command("--output=json", f"--timeout={TIMEOUT_SECONDS}s", "job", *arguments)
+    done = subprocess.run(command, capture_output=True, text=True, env=ENVIRONMENT, check=False)
     if done.returncode != 0 and operation not in ("wait", "result"):
-        is_conflict = (
-            "nothing was changed" in done.stderr
-            or "has already finished" in done.stderr
-        )
-        return (
-            "missing"
-            if "no such job" in done.stderr
-            else "conflict"
-            if is_conflict
-            else done.stderr
-        )
+        is_conflict = "nothing was changed" in done.stderr or "has already finished" in done.stderr
+        return "missing" if "no such job" in done.stderr else "conflict" if is_conflict else done.stderr
     if operation == "follow":
         return [json.loads(line)["data"] for line in done.stdout.splitlines()]
     answer = json.loads(done.stdout or "{}")
     if operation in ("wait", "result"):
-        assert (done.returncode == 0) == (answer["status"] == "done"), (
-            f"exit code {done.returncode} for {answer}"
-        )
+        assert (done.returncode == 0) == (answer["status"] == "done"), f"exit code {done.returncode} for {answer}"
     tries = [it["status"] for it in answer.get("tries", [])]
     answers = {"get": answer, "tries": tries, "after": answer.get("id")}
-    return (
-        answers | {"wait": answer.get("status"), "result": answer.get("result")}
-    ).get(operation, "ok")
+    return (answers | {"wait": answer.get("status"), "result": answer.get("result")}).get(operation, "ok")
 
 
 Interface = Callable[[Cluster, str, str], Any]
 
 
-def perform(
-    work: Work, state: str, operation: str, position: int, interface: Interface
-) -> object:
+def perform(work: Work, state: str, operation: str, position: int, interface: Interface) -> object:
     """Returns the answer to an operation, in the terms of the model."""
     ids = [it["id"] for it in work.tries()]
     if operation in ("retry", "again") and state != "running":
@@ -311,52 +239,23 @@ def perform(
             work.release()
         answer = call.result()
     if operation == "get":
-        assert answer["id"] == ids[position], (
-            "a plain read returns the try that it names"
-        )
+        assert answer["id"] == ids[position], "a plain read returns the try that it names"
         return "latest", ids.index(answer.get("latestID") or answer["id"]) + 1
     if operation == "follow":
         lines = [line for line in answer if line.startswith("try ")]
-        assert lines == [
-            f"try {number}" for number in range(position + 1, position + 1 + len(lines))
-        ], lines
+        assert lines == [f"try {number}" for number in range(position + 1, position + 1 + len(lines))], lines
         # The try that was canceled has no output.
-        return (
-            "try 2"
-            if (state, position, lines) == ("canceled", 2, [])
-            else lines[-1]
-            if lines
-            else None
-        )
+        return "try 2" if (state, position, lines) == ("canceled", 2, []) else lines[-1] if lines else None
     if operation == "after" and answer != "missing":
         dependant = Work(work.cluster, answer, work.gate)
         work.release()
-        wait_until(
-            "the dependant",
-            lambda: dependant.observe()[0] == "done",
-            seconds=TIMEOUT_SECONDS,
-            pause=0.1,
-        )
-        started, ended = (
-            dependant.tries()[-1]["attempts"][0],
-            work.tries()[-1]["attempts"][0],
-        )
-        return (
-            "ran last"
-            if started["lease"] > ended["lease"] and ended["exitCode"] == 0
-            else "ran early"
-        )
+        wait_until("the dependant", lambda: dependant.observe()[0] == "done", seconds=TIMEOUT_SECONDS, pause=0.1)
+        started, ended = dependant.tries()[-1]["attempts"][0], work.tries()[-1]["attempts"][0]
+        return "ran last" if started["lease"] > ended["lease"] and ended["exitCode"] == 0 else "ran early"
     return answer
 
 
-def check(
-    cluster: Cluster,
-    number: int,
-    state: str,
-    operation: str,
-    position: int,
-    interface: Interface,
-) -> str:
+def check(cluster: Cluster, number: int, state: str, operation: str, position: int, interface: Interface) -> str:
     """Runs one case, and returns how it differs from the model."""
     work = Work.create(cluster, state, cluster.directory / f"gate-{number}")
     expected, *after = model(operation, state)
@@ -373,44 +272,28 @@ def check(
 
 def dependants_return_in_order(cluster: Cluster) -> None:
     """Retries the two predecessors of a chain one after the other. A canceled dependant stays canceled."""
-    works = [
-        Work.create(cluster, "failed", cluster.directory / f"chain-{number}")
-        for number in range(2)
-    ]
+    works = [Work.create(cluster, "failed", cluster.directory / f"chain-{number}") for number in range(2)]
 
     def after(action: str, *others: Work) -> Work:
-        job = cluster.call(
-            "/jobs", {"action": action, "after": [it.first for it in others]}
-        )
+        job = cluster.call("/jobs", {"action": action, "after": [it.first for it in others]})
         return Work(cluster, job["id"], works[0].gate)
 
     middle, withdrawn = after("flow", *works), after("noop", works[0])
     last = after("noop", middle)
-    assert [http(cluster, "retry", it.first) for it in (middle, last)] == [
-        "conflict"
-    ] * 2
+    assert [http(cluster, "retry", it.first) for it in (middle, last)] == ["conflict"] * 2
     assert http(cluster, "cancel", withdrawn.first) == "ok"
     for work in sorted(works, key=lambda it: it.tries()[-1]["id"]):
         assert last.observe()[0] != "done"
         work.release()
         work.reach("done", 4)
-    wait_until(
-        "the chain",
-        lambda: last.observe()[0] == "done",
-        seconds=TIMEOUT_SECONDS,
-        pause=0.1,
-    )
+    wait_until("the chain", lambda: last.observe()[0] == "done", seconds=TIMEOUT_SECONDS, pause=0.1)
     assert [it["status"] for it in middle.tries() + last.tries()].count("done") == 2
     assert withdrawn.observe() == ("dismissed", 1)
 
 
 def a_unique_key_starts_a_delayed_workflow(cluster: Cluster) -> None:
-    first = cluster.call(
-        "/jobs", {"action": "flow", "uniqueKey": "a", "scheduledAt": LATER}
-    )["id"]
-    job = cluster.call(
-        f"/jobs?wait={TIMEOUT_SECONDS}s", {"action": "flow", "uniqueKey": "a"}
-    )
+    first = cluster.call("/jobs", {"action": "flow", "uniqueKey": "a", "scheduledAt": LATER})["id"]
+    job = cluster.call(f"/jobs?wait={TIMEOUT_SECONDS}s", {"action": "flow", "uniqueKey": "a"})
     assert (job["id"], job["status"]) == (first, "done"), job
 
 
@@ -449,54 +332,31 @@ def a_keyed_retry_moves_one_try(cluster: Cluster) -> None:
     work = Work.submit(cluster, "hourly", cluster.directory / "keyed")
     work.reach("waiting", 2)
     for _ in range(2):
-        assert (
-            cluster.call(f"/jobs/{work.first}/retry", {}, key="once")["id"]
-            == work.tries()[1]["id"]
-        )
+        assert cluster.call(f"/jobs/{work.first}/retry", {}, key="once")["id"] == work.tries()[1]["id"]
         work.reach("waiting", 3)
 
 
 def simultaneous_corrections_all_apply(cluster: Cluster) -> None:
-    work = Work.submit(
-        cluster, "gated", cluster.directory / "corrected", scheduledAt=LATER
-    )
+    work = Work.submit(cluster, "gated", cluster.directory / "corrected", scheduledAt=LATER)
     names = list("abcdefgh")
     with ThreadPoolExecutor(len(names)) as pool:
-        list(
-            pool.map(
-                lambda name: cluster.call(
-                    f"/jobs/{work.first}/retry", {"parameters": {name: "1"}}
-                ),
-                names,
-            )
-        )
+        list(pool.map(lambda name: cluster.call(f"/jobs/{work.first}/retry", {"parameters": {name: "1"}}), names))
     assert set(work.tries()[0]["parameters"]) == {*names, "gate"}
 
 
 def a_parent_controls_its_returned_child(cluster: Cluster) -> None:
     gate = cluster.directory / "family"
-    parent, stranger = (
-        Work.submit(cluster, "parent", gate),
-        Work.submit(cluster, "gated", gate, scheduledAt=LATER),
-    )
+    parent, stranger = Work.submit(cluster, "parent", gate), Work.submit(cluster, "gated", gate, scheduledAt=LATER)
     wait_until("its token", gate.with_suffix(".token").exists)
     as_parent = copy.copy(cluster)
     as_parent.replicas = [copy.copy(cluster.replicas[0])]
     as_parent.replicas[0].token = gate.with_suffix(".token").read_text()
     charge = Work(cluster, Work.submit(as_parent, "gated", gate).first, gate)
-    ship = Work(
-        cluster, Work.submit(as_parent, "gated", gate, after=[charge.first]).first, gate
-    )
+    ship = Work(cluster, Work.submit(as_parent, "gated", gate, after=[charge.first]).first, gate)
     assert ship.wait() == "cancel"
     assert http(cluster, "retry at", charge.first) == "ok"
-    assert [http(as_parent, "update", it.first) for it in (ship, stranger, parent)] == [
-        "ok",
-        403,
-        403,
-    ]
-    assert [
-        http(as_parent, operation, ship.first) for operation in ("retry", "again")
-    ] == [403, 403]
+    assert [http(as_parent, "update", it.first) for it in (ship, stranger, parent)] == ["ok", 403, 403]
+    assert [http(as_parent, operation, ship.first) for operation in ("retry", "again")] == [403, 403]
     assert ship.observe() == ("moved", 2)
     assert http(cluster, "cancel", parent.first) == "ok"
     assert ship.wait() == "cancel"
@@ -504,33 +364,17 @@ def a_parent_controls_its_returned_child(cluster: Cluster) -> None:
 
 def retention_keeps_the_ids_of_open_work(cluster: Cluster) -> None:
     """The second pass finds out that work which the first has kept has ended."""
-    works = [
-        Work.create(cluster, state, cluster.directory / state)
-        for state in ("waiting", "failed", "done")
-    ]
-    cluster.call(
-        "/meta/settings",
-        {"jobHistoryCompactionEnabled": True, "jobHistoryMaxAge": "1ms"},
-    )
+    works = [Work.create(cluster, state, cluster.directory / state) for state in ("waiting", "failed", "done")]
+    cluster.call("/meta/settings", {"jobHistoryCompactionEnabled": True, "jobHistoryMaxAge": "1ms"})
     cluster.cli("job", "submit", "onlinegc_joblogs", "--wait")
-    assert [http(cluster, "cancel", it.first) for it in works] == [
-        "ok",
-        "conflict",
-        "missing",
-    ]
+    assert [http(cluster, "cancel", it.first) for it in works] == ["ok", "conflict", "missing"]
     assert http(cluster, "dismiss", works[1].first) == "ok"
     cluster.cli("job", "submit", "onlinegc_joblogs", "--wait")
-    assert [http(cluster, "cancel", it.first) for it in works] == [
-        "conflict",
-        "missing",
-        "missing",
-    ]
+    assert [http(cluster, "cancel", it.first) for it in works] == ["conflict", "missing", "missing"]
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(
-        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
-    )
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("program")
     parser.add_argument("--all", action="store_true")
     parser.add_argument("--seed", type=int, default=1)
@@ -538,31 +382,15 @@ def main() -> None:
     chance = random.Random(options.seed)
     cases: list[tuple[str, str, int, Interface]] = []
     for state, operation in itertools.product(STATES, [*OPERATIONS, *HTTP_OPERATIONS]):
-        interfaces: list[Interface] = (
-            [http, command_line] if operation in OPERATIONS else [http]
-        )
+        interfaces: list[Interface] = [http, command_line] if operation in OPERATIONS else [http]
         ways = list(itertools.product(range(3), interfaces))
-        cases += [
-            (state, operation, *way)
-            for way in (ways if options.all else [chance.choice(ways)])
-        ]
-    with Cluster(
-        str(Path(options.program).resolve()),
-        size=1,
-        settings=["worker.require_isolation=false"],
-    ) as cluster:
+        cases += [(state, operation, *way) for way in (ways if options.all else [chance.choice(ways)])]
+    with Cluster(str(Path(options.program).resolve()), size=1, settings=["worker.require_isolation=false"]) as cluster:
         cluster.apply(JOBS_FILE)
         with ThreadPoolExecutor(8) as pool:
-            outcomes = pool.map(
-                lambda numbered: check(cluster, numbered[0], *numbered[1]),
-                enumerate(cases),
-            )
+            outcomes = pool.map(lambda numbered: check(cluster, numbered[0], *numbered[1]), enumerate(cases))
             failures = [outcome for outcome in outcomes if outcome]
-        print(
-            *failures,
-            f"seed {options.seed}: {len(failures)} of {len(cases)} cases differ from the model",
-            sep="\n",
-        )
+        print(*failures, f"seed {options.seed}: {len(failures)} of {len(cases)} cases differ from the model", sep="\n")
         if failures:
             sys.exit(1)
         dependants_return_in_order(cluster)

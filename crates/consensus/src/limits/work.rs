@@ -12,5 +12,8 @@ pub(crate) const KEPT_TRIES_MAX: usize = 1_000_000;
 pub(crate) const DEPENDANTS_SCANNED_MAX: usize = 4_096;
 pub(crate) const DEPENDANTS_RETRIED_MAX: usize = 32;
 
+/// The number of times that a dependant's retry is submitted, if its predecessors keep ending meanwhile.
+pub(crate) const DEPENDANT_SUBMISSIONS_MAX: usize = 8;
+
 /// The time after which the leader checks a dependant again that could not return.
 pub(crate) const DEPENDANT_RECHECK_INTERVAL: Duration = Duration::from_secs(30);

@@ -9,7 +9,7 @@ use stint_core::{
 };
 
 use crate::error::Error;
-use crate::limits::{DEPENDANTS_RETRIED_MAX, TRIES_MAX};
+use crate::limits::{DEPENDANT_SUBMISSIONS_MAX, DEPENDANTS_RETRIED_MAX, TRIES_MAX};
 use crate::requests::handle::Requests;
 use crate::requests::read::decoded;
 
@@ -95,55 +95,63 @@ impl Requests {
 
     /// Submits the retry of a dependant, which waits for the latest tries of its predecessors. Returns whether it did.
     pub(crate) async fn retry_dependant(&self, id: JobId) -> Result<bool, Error> {
+        for _ in 0..DEPENDANT_SUBMISSIONS_MAX {
+            // The state shows the retry of a predecessor before its record in history does.
+            self.barrier().await?;
+            let Some(new) = self.retry_of_dependant(id).await? else { break };
+            match self.propose(Command::Submit(new), None).await? {
+                Ok(Reply::Submitted(retry)) if retry.retry_from == id => return Ok(true),
+                // Another job has its unique key, and so does its work.
+                Ok(Reply::Submitted(_)) => {
+                    let dismiss = Command::Bulk(Box::new(Bulk::Dismiss(vec![id])));
+                    return Ok(self.propose(dismiss, None).await?.is_ok());
+                }
+                // Another proposer was faster.
+                Ok(_) | Err(Refusal::AlreadyHandled(_)) => break,
+                // A predecessor or the parent has just ended.
+                Err(Refusal::PredecessorEnded(_) | Refusal::NoSuchJob(_)) => {}
+                // A parent that is being stopped stands for its children, and a blocked predecessor may be waiting for it.
+                Err(Refusal::NoMoreChildren(_) | Refusal::BadPredecessor { .. }) => break,
+                Err(refusal) => return Err(Error::failed(refusal)),
+            }
+        }
+        Ok(false)
+    }
+
+    /// Builds the retry of a dependant, if it can return now.
+    async fn retry_of_dependant(&self, id: JobId) -> Result<Option<NewJob>, Error> {
         let sequence = self.node.applied.read().state.sequence();
-        let Some(job) = self.applied_job(id).await? else { return Ok(false) };
+        let Some(job) = self.applied_job(id).await? else { return Ok(None) };
         let parent = match job.extra().parent {
             Some(parent) => self.applied_job(parent).await?,
             None => None,
         };
         // The retry of a parent submits its children itself.
         if parent.as_ref().is_some_and(|parent| parent.extra().retried_by.is_some()) {
-            return Ok(false);
+            return Ok(None);
         }
-        let Some(after) = self.predecessors(&job).await? else { return Ok(false) };
-        let new = {
-            let state = &self.node.applied.read().state;
-            // Another unresolved predecessor cancels the retry too, which then returns with that one.
-            if after.failures().any(|failed| state.unresolved_cause(failed).is_none())
-                || job.policy.expires_at.is_some_and(|at| at <= state.now())
-                || state.unresolved_cause(id).is_none()
-            {
-                return Ok(false);
-            }
-            let extra = NewJobExtra {
-                is_only_retry: true,
-                submitter: job.submitter.clone(),
-                submitted_by: job.extra().submitted_by,
-                trace: job.extra().trace.clone(),
-                returns_to: parent.filter(|it| !it.is_finished()).map(|it| it.id),
-                ..NewJobExtra::default()
-            };
-            NewJob {
-                scheduled_at: Some(job.scheduled_at).filter(|at| *at > state.now()),
-                start: Some(Box::new(Start::After(after))),
-                extra: Some(Box::new(extra)),
-                ..state.retry_of(&job, id.derive(job.last_updated, "return"), sequence, state.now())
-            }
+        let Some(after) = self.predecessors(&job).await? else { return Ok(None) };
+        let state = &self.node.applied.read().state;
+        // Another unresolved predecessor cancels the retry too, which then returns with that one.
+        if after.failures().any(|failed| state.unresolved_cause(failed).is_none())
+            || job.policy.expires_at.is_some_and(|at| at <= state.now())
+            || state.unresolved_cause(id).is_none()
+        {
+            return Ok(None);
+        }
+        let extra = NewJobExtra {
+            is_only_retry: true,
+            submitter: job.submitter.clone(),
+            submitted_by: job.extra().submitted_by,
+            trace: job.extra().trace.clone(),
+            returns_to: parent.filter(|it| !it.is_finished()).map(|it| it.id),
+            ..NewJobExtra::default()
         };
-        match self.propose(Command::Submit(new), None).await? {
-            Ok(Reply::Submitted(retry)) if retry.retry_from == id => Ok(true),
-            // Another job has its unique key, and so does its work.
-            Ok(Reply::Submitted(_)) => {
-                let dismiss = Command::Bulk(Box::new(Bulk::Dismiss(vec![id])));
-                Ok(self.propose(dismiss, None).await?.is_ok())
-            }
-            // The next pass finds the outcome of a predecessor or parent that has just ended.
-            Err(
-                Refusal::PredecessorEnded(_) | Refusal::NoSuchJob(_) | Refusal::AlreadyHandled(_),
-            ) => Ok(true),
-            // A parent that is being stopped stands for its children, and a blocked predecessor may be waiting for it.
-            Ok(_) | Err(Refusal::NoMoreChildren(_) | Refusal::BadPredecessor { .. }) => Ok(false),
-            Err(refusal) => Err(Error::failed(refusal)),
-        }
+        Ok(Some(NewJob {
+            scheduled_at: Some(job.scheduled_at).filter(|at| *at > state.now()),
+            start: Some(Box::new(Start::After(after))),
+            extra: Some(Box::new(extra)),
+            ..state.retry_of(&job, id.derive(job.last_updated, "return"), sequence, state.now())
+        }))
     }
 }

@@ -117,15 +117,7 @@ impl Api {
 
     /// Brings back the first dependants of a job that was just retried, so that the caller can wait for them at once.
     async fn return_dependants(&self, retried: &Job) {
-        let returned = async {
-            if self.replica.with_state(|state| state.undone_dependants(None).next().is_some()) {
-                // This replica may have yet to apply the retry.
-                self.barrier().await?;
-                self.replica.return_dependants(retried).await.map_err(ApiError::from_read_error)?;
-            }
-            Ok::<_, ApiError>(())
-        };
-        if let Err(error) = Box::pin(returned).await {
+        if let Err(error) = Box::pin(self.replica.return_dependants(retried)).await {
             tracing::debug!(%error, job = %retried.id, "leaving dependent jobs to the leader");
         }
     }
