@@ -168,9 +168,14 @@ pub(super) fn assert_superset(old: &Value, new: &Value, json_path: &str) {
         {
             assert_eq!(Some(old.as_str()), new.split('~').next(), "{json_path}");
         }
-        // The words for a schedule end with its dates.
+        // The words for a schedule end with its interval and dates.
         (Value::String(old), Value::String(new)) if json_path.ends_with("inWords") => {
-            assert_eq!(Some(old.as_str()), new.split(", from 20").next(), "{json_path}");
+            let ends = [", in every ", ", from 20"].into_iter().filter_map(|it| new.find(it));
+            assert_eq!(
+                Some(old.as_str()),
+                new.get(..ends.min().unwrap_or(new.len())),
+                "{json_path}"
+            );
         }
         // An export states what the stored actions do where today's default differs. It marks the manual
         // schedules, and has them last.
