@@ -21,7 +21,7 @@ from host import SYNC_DELAY_MS
 from judges import judge_history
 from maintenance import maintain
 from outages import correct_jobs, reach_work_by_its_first_id, repair_outage, retry_parent
-from periods import turn_host_off, update_time_zone
+from periods import run_schedule_twice, turn_host_off, update_time_zone
 from rollout import roll_out, upgrade_in_place
 from takeover import lose_site
 from teams import add_team
@@ -101,6 +101,12 @@ def restore(company: Company) -> None:
                     company.report("ledger", f"the restore loses or repeats {len(wrong)} pieces, such as {min(wrong)}")
 
 
+def apply_export(company: Company) -> None:
+    """Applies the cluster's own export as a dry run, which fails if it would change anything."""
+    (path := company.directory / "export.toml").write_text(company.cluster.cli("export"))
+    company.cluster.cli("apply", "--dry-run", "--prune", str(path))
+
+
 def shorten_retention(company: Company) -> None:
     company.retain(36)
     with bounded_deletion(company, "retention"):
@@ -128,6 +134,8 @@ OPERATIONS: list[Operation] = [
     rename_and_roll_back,
     turn_host_off,
     update_time_zone,
+    run_schedule_twice,
+    apply_export,
     repair_outage,
     retry_parent,
     correct_jobs,

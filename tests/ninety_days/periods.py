@@ -45,6 +45,17 @@ def update_time_zone(company: Company) -> None:
     retire(company, "payroll")
 
 
+def run_schedule_twice(company: Company) -> None:
+    """Repeats a manual run with its idempotency key, as a script does after a lost answer."""
+    schedule = {"action": "noop", "name": "manual", "schedule": "0 0 29 2 *"}
+    company.cluster.call("/crons", schedule)
+    ids = {company.cluster.call("/crons/noop/run?name=manual", {}, key="manual")["id"] for _ in range(2)}
+    if len(ids) != 1:
+        company.report("ledger", f"one manual run has created the jobs {ids}")
+    company.client.wait(ids.pop())
+    company.cluster.call("/crons/noop?name=manual", method="DELETE")
+
+
 def daily(company: Company, hour: int) -> str:
     minutes = company.host.day_seconds // 60
     is_real = company.host.day_seconds == DAY_SECONDS
