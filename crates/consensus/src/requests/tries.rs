@@ -106,12 +106,16 @@ impl Requests {
                     let dismiss = Command::Bulk(Box::new(Bulk::Dismiss(vec![id])));
                     return Ok(self.propose(dismiss, None).await?.is_ok());
                 }
-                // Another proposer was faster.
-                Ok(_) | Err(Refusal::AlreadyHandled(_)) => break,
                 // A predecessor or the parent has just ended.
                 Err(Refusal::PredecessorEnded(_) | Refusal::NoSuchJob(_)) => {}
-                // A parent that is being stopped stands for its children, and a blocked predecessor may be waiting for it.
-                Err(Refusal::NoMoreChildren(_) | Refusal::BadPredecessor { .. }) => break,
+                // Another proposer was faster. Or a parent that is being stopped stands for its children, and a blocked
+                // predecessor may be waiting for it.
+                Ok(_)
+                | Err(
+                    Refusal::AlreadyHandled(_)
+                    | Refusal::NoMoreChildren(_)
+                    | Refusal::BadPredecessor { .. },
+                ) => break,
                 Err(refusal) => return Err(Error::failed(refusal)),
             }
         }
