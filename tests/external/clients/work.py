@@ -34,7 +34,7 @@ STATUS = {"failed": "error", "dismissed": "error", "canceled": "cancel"}
 
 
 def model(operation: str, state: str) -> tuple[object, str, int]:
-    """Returns the answer, and the state and number of tries afterwards. The test lets unfinished work end for a wait."""
+    """Returns the answer, and the state and number of tries afterwards. For a wait, the test lets the work end."""
     final = "done" if state in UNFINISHED else state
     match operation, state:
         case "get", _:

@@ -135,9 +135,13 @@ impl Requests {
             return Ok(None);
         }
         let Some(after) = self.predecessors(&job).await? else { return Ok(None) };
+        // Any failure that remains cancels the retry too, which then returns with that predecessor.
+        let mut pairs = job.awaited().into_iter().flat_map(|seen| &seen.jobs).zip(&after.jobs);
+        let has_retry = pairs.any(|(seen, latest)| {
+            seen.conclusion == Some(Conclusion::Failed) && seen.job != latest.job
+        });
         let state = &self.node.applied.read().state;
-        // Another unresolved predecessor cancels the retry too, which then returns with that one.
-        if after.failures().any(|failed| state.unresolved_cause(failed).is_none())
+        if !has_retry
             || job.policy.expires_at.is_some_and(|at| at <= state.now())
             || state.unresolved_cause(id).is_none()
         {

@@ -57,8 +57,11 @@ impl Api {
         let id = new_id(caller, key.as_ref());
         let keyed = key.is_some().then_some(id);
         let job = self.latest_of_work(caller, asked, keyed).await?;
-        if self.was_updated_by(&job, keyed) || job.id == id && id != asked {
+        if self.was_updated_by(&job, keyed) {
             return Ok(self.view(caller, job));
+        }
+        if job.id == id && id != asked {
+            return self.repeated_retry(caller, job).await;
         }
         if let Some(view) = self.change_waiting(caller, &job, correction, keyed).await? {
             return Ok(view);
@@ -87,7 +90,7 @@ impl Api {
             if let Some(retry) = self.stored(Some(id)).await?.filter(|it| it.id != asked)
                 && retry.retry_from == job.id
             {
-                return Ok(self.view(caller, retry));
+                return self.repeated_retry(caller, retry).await;
             }
             let advice = if job.is_finished() {
                 ". To repeat it anyway, add --again (again in the API)"
@@ -113,6 +116,14 @@ impl Api {
         let view = self.submit_new(caller, new, key.is_some()).await?;
         self.return_dependants(&job).await;
         Ok(view)
+    }
+
+    /// Answers a copy of the call that has created `retry`. Its client may abandon that call before the dependants return.
+    async fn repeated_retry(&self, caller: &Caller, retry: Arc<Job>) -> Result<JobView, ApiError> {
+        if let Some(retried) = self.stored(Some(retry.retry_from)).await? {
+            self.return_dependants(&retried).await;
+        }
+        Ok(self.view(caller, retry))
     }
 
     /// Brings back the first dependants of a job that was just retried, so that the caller can wait for them at once.
