@@ -122,6 +122,16 @@ func execute(ctx context.Context, client *stint.Client, command, subject string,
 			}
 		}
 		return err
+	case "delete":
+		return client.Delete(ctx, subject)
+	case "dismiss":
+		return client.Dismiss(ctx, subject)
+	case "retry":
+		job, err := client.Retry(ctx, subject)
+		return report(err, job.GetId())
+	case "again":
+		job, err := client.RunAgain(ctx, subject)
+		return report(err, job.GetId())
 	case "test-application":
 		testApplication(ctx, client)
 		return nil

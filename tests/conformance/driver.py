@@ -39,6 +39,14 @@ def run(client: Client, words: list[str]) -> Iterable[str]:
         case ["cancel", id]:
             client.cancel(id)
             return []
+        case ["delete", id]:
+            client.delete(id)
+            return []
+        case ["dismiss", id]:
+            client.dismiss(id)
+            return []
+        case ["retry" | "again" as command, id]:
+            return [client.retry(id, again=command == "again").id]
         case ["run-cron", action]:
             return [client.run_cron(action).id]
         case ["raw", service, name, *key]:

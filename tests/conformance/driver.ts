@@ -58,6 +58,13 @@ async function* execute(client: Client, [command, subject = "", ...rest]: string
     }
     case "cancel":
       return await client.cancel(subject);
+    case "delete":
+      return await client.delete(subject);
+    case "dismiss":
+      return await client.dismiss(subject);
+    case "retry":
+    case "again":
+      return yield (await client.retry(subject, { again: command === "again" })).id;
     case "run-cron":
       return yield (await client.call(Crons.method.runCron, { action: subject })).id;
     case "raw": {

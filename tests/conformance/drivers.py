@@ -19,7 +19,8 @@ the API's, or else `unreachable`, `unknown` or `failed`.
     run-cron ACTION                    the id
     raw SERVICE METHOD [KEY]           nothing; it sends a request with at most that idempotency key
 
-The TypeScript and Go drivers also have `result ID`. With the argument `job`, they and the Rust driver are a job's
+The TypeScript and Go drivers also have `result ID`. They and the Python driver have `delete ID`, `dismiss ID`,
+`retry ID` and `again ID`. With the argument `job`, the first two and the Rust driver are a job's
 process. The first two also take `job-without-hooks`. The Go driver's commands `test-values ACTION` and
 `test-application -` make their own assertions.
 """

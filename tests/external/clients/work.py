@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
 """Calls each operation with each id of a piece of work, in each state, and compares the outcome with a model.
 
-    tests/external/clients/work.py target/debug/stint [--all] [--seed N]
+    tests/external/clients/work.py target/debug/stint [--all] [--seed N] [--drivers NAME=COMMAND...]
 
 The interfaces are HTTP and the command line, which uses the Rust client and gRPC. Without --all, each operation gets
-one random id and interface in each state.
+one random id and interface in each state. `--drivers` tests other clients instead, through their drivers in
+tests/conformance.
 
 Needs python3.
 """
@@ -14,6 +15,7 @@ import copy
 import itertools
 import json
 import random
+import shlex
 import subprocess
 import sys
 import urllib.error
@@ -72,6 +74,7 @@ def model(operation: str, state: str) -> tuple[object, str, int]:
 READS = ["get", "tries", "wait", "result", "follow"]
 OPERATIONS = [*READS, "delete", "cancel", "after", "dismiss", "retry", "retry at"]
 HTTP_OPERATIONS = ["update", "again"]
+CLIENT_OPERATIONS = ["wait", "result", "follow", "delete", "cancel", "dismiss", "retry", "again"]
 LATER = "2100-01-01T00:00:00Z"
 TIMEOUT_SECONDS = 30
 JOBS_FILE = """
@@ -228,6 +231,26 @@ def command_line(cluster: Cluster, operation: str, id: str) -> Any:
 Interface = Callable[[Cluster, str, str], Any]
 
 
+def client(driver: str) -> Interface:
+    """Returns the interface of a driver, which is given as NAME=COMMAND."""
+    name, _, command = driver.partition("=")
+
+    def call(cluster: Cluster, operation: str, id: str) -> Any:
+        line = {"result": "wait", "follow": "logs"}.get(operation, operation) + f" {id}\n"
+        variables = {**ENVIRONMENT, "STINT_ADDRESS": cluster.replicas[0].url}
+        arguments = [*shlex.split(command), str(TIMEOUT_SECONDS)]
+        done = subprocess.run(arguments, input=line, capture_output=True, text=True, env=variables, check=False)
+        assert done.returncode == 0, done.stderr
+        *items, outcome = [it.removeprefix("- ") for it in done.stdout.splitlines()]
+        if outcome != "ok":
+            return {"NO_SUCH_JOB": "missing", "CONFLICT": "conflict"}.get(outcome.split()[1], outcome)
+        status, _, result = "".join(items).partition(" ")
+        return {"wait": status, "result": result or None, "follow": items}.get(operation, "ok")
+
+    call.__name__ = name
+    return call
+
+
 def perform(work: Work, state: str, operation: str, position: int, interface: Interface) -> object:
     """Returns the answer to an operation, in the terms of the model."""
     ids = [it["id"] for it in work.tries()]
@@ -378,11 +401,13 @@ def main() -> None:
     parser.add_argument("program")
     parser.add_argument("--all", action="store_true")
     parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--drivers", nargs="+", type=client)
     options = parser.parse_args()
     chance = random.Random(options.seed)
     cases: list[tuple[str, str, int, Interface]] = []
-    for state, operation in itertools.product(STATES, [*OPERATIONS, *HTTP_OPERATIONS]):
-        interfaces: list[Interface] = [http, command_line] if operation in OPERATIONS else [http]
+    operations = CLIENT_OPERATIONS if options.drivers else [*OPERATIONS, *HTTP_OPERATIONS]
+    for state, operation in itertools.product(STATES, operations):
+        interfaces: list[Interface] = options.drivers or ([http, command_line] if operation in OPERATIONS else [http])
         ways = list(itertools.product(range(3), interfaces))
         cases += [(state, operation, *way) for way in (ways if options.all else [chance.choice(ways)])]
     with Cluster(str(Path(options.program).resolve()), size=1, settings=["worker.require_isolation=false"]) as cluster:
@@ -393,6 +418,8 @@ def main() -> None:
         print(*failures, f"seed {options.seed}: {len(failures)} of {len(cases)} cases differ from the model", sep="\n")
         if failures:
             sys.exit(1)
+        if options.drivers:
+            return
         dependants_return_in_order(cluster)
         a_unique_key_starts_a_delayed_workflow(cluster)
         dependants_return_with_the_retry(cluster)
