@@ -61,7 +61,7 @@ async fn invalid_submissions_get_the_right_code() {
         (r#"{"action":"noop","capacityMap":{"scan":1125899906842625}}"#, 400, "INVALID_PARAMETERS"),
         (r#"{"action":"noop","scheduledAt":"1969-12-31T23:59:59Z"}"#, 400, "INVALID_PARAMETERS"),
         (&wide, 400, "INVALID_PARAMETERS"),
-        (&wider, 400, "INVALID_PARAMETERS"),
+        (&wider, 404, "NO_SUCH_ACTION"),
     ] {
         let response = cluster.post("/api/v0/jobs", body).await;
         let shown: String = body.chars().take(60).collect();

@@ -9,7 +9,7 @@ use crate::harness::TestCluster;
 
 const SETS: [&str; 4] = ["billing", "default", "shop", "a.b"];
 
-/// The keys of an action that takes large values.
+/// The keys of an application that takes large values.
 const LARGE: &str = "command = ['/bin/true']\nreuse = 10\ndescribe = true\nlarge_values = true\n";
 
 /// The files of some sets. Each item refers only to earlier ones, of any set.
@@ -74,7 +74,10 @@ impl Files {
             "x".repeat(140_000)
         );
         let mut files = Vec::new();
-        for text in [format!("[actions.large]\napplication = 'large'\n{LARGE}"), schedule] {
+        for text in [
+            format!("[applications.large]\n{LARGE}[actions.large]\napplication = 'large'\n"),
+            schedule,
+        ] {
             let set = rng.index(sets);
             self.texts[set].push_str(&text);
             files.push(self.file(set));
@@ -112,7 +115,7 @@ async fn schedules(cluster: &TestCluster) -> Vec<Value> {
 async fn check_outdated_schedule(cluster: &TestCluster) {
     let file = |name: &str| {
         format!(
-            "set = 'pay'\n[actions.pay]\napplication = 'pay'\n{LARGE}parameters.{name}.required = true\n"
+            "set = 'pay'\n[applications.pay]\n{LARGE}[actions.pay]\napplication = 'pay'\nparameters.{name}.required = true\n"
         )
     };
     apply(cluster, &file("euros")).await;
