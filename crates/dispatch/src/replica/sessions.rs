@@ -25,7 +25,7 @@ pub(super) struct Sessions {
     /// The sessions that missed an update. They get nothing until they are resynchronized.
     behind: BTreeSet<SessionId>,
     queue: OfferQueue,
-    /// The minute in which all workers last looked for jobs, while the feature level has no stored reservations.
+    /// The minute in which all workers last looked for jobs. This bounds the delay from any room that no event announces.
     opened_minute: u64,
     is_closed: bool,
 }
@@ -166,8 +166,7 @@ impl Sessions {
     /// Resynchronizes the sessions that fell behind, once they have drained most of their queue.
     pub(super) fn catch_up(&mut self, state: &State, time: Timestamp) {
         let minute = time.as_ms() / 60_000;
-        if !has_stored_waits(state) && std::mem::replace(&mut self.opened_minute, minute) != minute
-        {
+        if std::mem::replace(&mut self.opened_minute, minute) != minute {
             self.queue.open_all();
         }
         for session in self.behind.clone() {
