@@ -99,7 +99,7 @@ fn changes_to_rules_never_leave_dangling_references() {
     assert!(
         !remaining.contains("sync")
             && remaining.contains("[defaults]")
-            && remaining.contains("checks.old]")
+            && remaining.contains("[checks.old]")
     );
 
     assert!(
@@ -153,7 +153,7 @@ fn prompt_repeats_if_the_plan_grew_meanwhile() {
     (&pty).write_all(b"yes\n").expect("I/O error");
     assert!(read_prompt().contains("- check new"));
     assert!(
-        cluster.stint_ok(&["export"]).out.contains("[checks.old]"),
+        cluster.stint_ok(&["export", "--set=shop"]).out.contains("[checks.old]"),
         "nothing should be applied yet"
     );
 
