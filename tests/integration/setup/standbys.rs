@@ -163,7 +163,9 @@ fn the_hold_of_a_restore_is_listed_as_maintenance() {
     assert_eq!(seen["maintenance"][0]["mayEnd"], false, "{seen}");
 
     site.admin(&["maintenance", "end", text(&before[0]["id"])]).succeeds();
-    assert_eq!(list(), json!([before[1]]));
+    let mut planned = before[1].clone();
+    planned["held"] = json!(1);
+    assert_eq!(list(), json!([planned]), "the released job waits for the other maintenance");
 }
 
 #[cfg(all_tests)]
