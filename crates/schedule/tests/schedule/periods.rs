@@ -21,7 +21,7 @@ use stint_schedule::Hole;
 use stint_test_rng::Rng;
 
 use self::cluster::{Cluster, HOUR_MS};
-use self::model::{Fault, Model, Need, Plan, Status, Told, Way};
+use self::model::{Assignment, Fault, Model, Need, Plan, Status, Way};
 use super::seeds;
 
 const STEPS: u64 = 60;
@@ -47,18 +47,23 @@ fn hours(at: Timestamp) -> i64 {
     (at.as_ms() / HOUR_MS).cast_signed()
 }
 
-fn told(time: ScheduledTime, way: Way) -> Told {
-    Told { way, date: time.day.0.into(), previous: time.previous.map(hours), at: hours(time.at) }
+fn assignment(time: ScheduledTime, way: Way) -> Assignment {
+    Assignment {
+        way,
+        date: time.day.0.into(),
+        previous: time.previous.map(hours),
+        at: hours(time.at),
+    }
 }
 
-fn told_to(job: &Job) -> Told {
+fn assignment_of(job: &Job) -> Assignment {
     let way = match job.extra().cron.and_then(|link| link.tick) {
         _ if job.retry_from != job.id => Way::Retry,
         _ if job.is_backfill() => Way::Backfill,
         Some(_) => Way::Tick,
         None => Way::ByHand,
     };
-    told(job.scheduled_time(), way)
+    assignment(job.scheduled_time(), way)
 }
 
 impl Life {
@@ -125,9 +130,9 @@ impl Life {
 
     fn excuse_the_past(&mut self) {
         let next = self.cluster.cron().next_run;
-        let next = next.map(|at| told(self.cluster.timeline().time_of(at, None), Way::Tick));
+        let next = next.map(|at| assignment(self.cluster.timeline().time_of(at, None), Way::Tick));
         let last = self.cluster.cron().last_tick.map(hours);
-        let next = next.map(|tick| Told { previous: tick.previous.max(last), ..tick });
+        let next = next.map(|tick| Assignment { previous: tick.previous.max(last), ..tick });
         self.model.excuse_the_past(&self.status(), next);
     }
 
@@ -135,7 +140,8 @@ impl Life {
         self.cluster.note(|_| "the level rises".to_owned());
         let state = &self.cluster.state;
         // The first tick after `starts` has left no record, and queued jobs are no longer in a line.
-        for job in state.jobs().chain(self.cluster.finished.values()).map(|job| told_to(job)) {
+        for job in state.jobs().chain(self.cluster.finished.values()).map(|job| assignment_of(job))
+        {
             if job.previous.is_none() {
                 self.model.excuse(job);
             }
@@ -188,8 +194,8 @@ impl Life {
         let of_periods = |job: &&Arc<Job>| job.scheduled_time().is_period;
         let holes = self.cluster.holes().into_iter().map(|hole| self.units_of(hole));
         Status {
-            unfinished: state.jobs().filter(of_periods).map(|job| told_to(job)).collect(),
-            failures: failures.filter(of_periods).map(|job| told_to(job)).collect(),
+            unfinished: state.jobs().filter(of_periods).map(|job| assignment_of(job)).collect(),
+            failures: failures.filter(of_periods).map(|job| assignment_of(job)).collect(),
             holes: holes.collect(),
         }
     }
@@ -231,9 +237,9 @@ impl Life {
 
     fn claim(&mut self) -> Result<(), Fault> {
         let running = self.cluster.state.jobs().filter(|job| job.lease().is_some());
-        let running: Vec<_> = running.map(|job| told_to(job).way).collect();
+        let running: Vec<_> = running.map(|job| assignment_of(job).way).collect();
         self.cluster.claim(1).first().map_or(Ok(()), |job| {
-            self.model.start(told_to(job), job.extra().attempts.len() == 1, &running)
+            self.model.start(assignment_of(job), job.extra().attempts.len() == 1, &running)
         })
     }
 
@@ -251,7 +257,7 @@ impl Life {
             .get(&job.id)
             .is_some_and(|it| it.status == stint_core::Status::Done);
         if is_done && job.scheduled_time().is_period {
-            self.model.succeed(told_to(job))
+            self.model.succeed(assignment_of(job))
         } else {
             Ok(())
         }
@@ -262,7 +268,7 @@ impl Life {
         let near = today + self.rng.below(7).cast_signed() - 3;
         match self.rng.below(10) {
             0..5 => plan.hours = random_hours(&mut self.rng, self.need),
-            // The previous level does not record the zone of a hole, so its dates could not be told.
+            // The previous level does not record the zone of a hole, so its dates are unknown.
             5..7 if self.is_lenient => {}
             5..7 => plan.zone = self.rng.one_of::<&str>(&ZONES),
             7 if plan.holidays.remove(&near) => {}
@@ -318,12 +324,12 @@ impl Life {
         let at = timeline.latest(earlier).filter(|_| !self.rng.one_in(4)).unwrap_or(now);
         let time = timeline.time_of_run(at, now);
         let is_repeat =
-            time.is_period && self.model.repeats(told(time, Way::ByHand), &self.status());
+            time.is_period && self.model.repeats(assignment(time, Way::ByHand), &self.status());
         if is_repeat && !self.rng.one_in(5) {
             return;
         }
         if is_repeat {
-            self.model.excuse(told(time, Way::ByHand));
+            self.model.excuse(assignment(time, Way::ByHand));
         }
         self.cluster.note(|_| format!("run by hand, repeat {is_repeat}"));
         self.cluster.run_by_hand(time);

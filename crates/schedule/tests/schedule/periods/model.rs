@@ -42,7 +42,7 @@ pub(super) enum Way {
 
 /// The scheduled time that a job was given.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Told {
+pub(super) struct Assignment {
     pub(super) way: Way,
     pub(super) date: i64,
     pub(super) previous: Option<i64>,
@@ -51,8 +51,8 @@ pub(super) struct Told {
 
 /// The unfinished jobs, and the failures and holes that status lists.
 pub(super) struct Status {
-    pub(super) unfinished: Vec<Told>,
-    pub(super) failures: Vec<Told>,
+    pub(super) unfinished: Vec<Assignment>,
+    pub(super) failures: Vec<Assignment>,
     /// The dates of each hole, or its moments unless the schedule needs every date.
     pub(super) holes: Vec<RangeInclusive<i64>>,
 }
@@ -145,7 +145,7 @@ impl Model {
     }
 
     /// Returns the dates or moments that a job does the work for.
-    fn work(&self, job: Told) -> RangeInclusive<i64> {
+    fn work(&self, job: Assignment) -> RangeInclusive<i64> {
         match self.need {
             Need::EveryDate => job.date..=job.date,
             Need::EveryPeriod | Need::Latest => job.previous.map_or(job.at, |it| it + 1)..=job.at,
@@ -153,7 +153,7 @@ impl Model {
     }
 
     /// Checks whether some of a job's work has succeeded or is unfinished.
-    pub(super) fn repeats(&self, job: Told, status: &Status) -> bool {
+    pub(super) fn repeats(&self, job: Assignment, status: &Status) -> bool {
         self.work(job).any(|it| self.count(it, status) > 0)
     }
 
@@ -162,7 +162,7 @@ impl Model {
         self.successes.get(&unit).map_or(0, Vec::len) + unfinished.count()
     }
 
-    pub(super) fn excuse(&mut self, job: Told) {
+    pub(super) fn excuse(&mut self, job: Assignment) {
         self.excused.extend(self.work(job));
     }
 
@@ -171,7 +171,7 @@ impl Model {
     }
 
     /// Excuses whatever is lost or doubled now, or is listed although it is done, before the `next` tick.
-    pub(super) fn excuse_the_past(&mut self, status: &Status, next: Option<Told>) {
+    pub(super) fn excuse_the_past(&mut self, status: &Status, next: Option<Assignment>) {
         let undecided = next.map_or(i64::MAX, |tick| *self.work(tick).start());
         let wrong = self.due().into_iter().chain(self.successes.keys().copied()).filter(|it| {
             let expected = usize::from(!self.is_listed(*it, status));
@@ -184,7 +184,7 @@ impl Model {
     /// Judges the start of a job beside those that are `running`.
     pub(super) fn start(
         &mut self,
-        job: Told,
+        job: Assignment,
         is_first: bool,
         running: &[Way],
     ) -> Result<(), Fault> {
@@ -200,7 +200,7 @@ impl Model {
         Ok(())
     }
 
-    pub(super) fn succeed(&mut self, job: Told) -> Result<(), Fault> {
+    pub(super) fn succeed(&mut self, job: Assignment) -> Result<(), Fault> {
         let mut fault = None;
         for unit in self.work(job) {
             let ways = self.successes.entry(unit).or_default();
