@@ -75,9 +75,15 @@ pub fn add_times(
     let periods = &cron.history.periods;
     if firing.kind == Some(CronKind::Dates) && !periods.is_by_date {
         let edges = periods.all.iter().flat_map(|it| [it.after, it.until]);
-        firing.times.extend(
-            edges.map(|at| ScheduledTime { day: timeline.day(at), ..ScheduledTime::utc(at) }),
-        );
+        // A hole from before the first job starts at the anchor, which may be on the date of its first tick.
+        let first = cron.history.records.front().map(|it| it.first);
+        let day = |at: Timestamp| match first.filter(|first| at < *first) {
+            Some(first) => timeline.day(at).min(Day(timeline.day(first).0.saturating_sub(1))),
+            None => timeline.day(at),
+        };
+        firing
+            .times
+            .extend(edges.map(|at| ScheduledTime { day: day(at), ..ScheduledTime::utc(at) }));
     }
     firing.times.sort_by_key(|time| time.at);
     firing.times.dedup_by_key(|time| time.at);

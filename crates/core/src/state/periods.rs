@@ -65,7 +65,8 @@ impl State {
             return self.take_period(&key, new);
         }
         let is_undone = new.outcome != PeriodOutcome::Succeeded;
-        let others = is_undone.then(|| self.line_of(cron, None)).into_iter().flatten();
+        let others = (is_undone || new.days > 1).then(|| self.line_of(cron, None));
+        let others = others.into_iter().flatten();
         let others: Vec<_> = others.filter_map(|other| other.period()).collect();
         self.crons.change(&key, |cron| cron.history.periods.end(new, has_started, &others));
         if is_undone {

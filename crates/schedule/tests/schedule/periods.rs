@@ -2,11 +2,13 @@
 //!
 //! A seed edits the schedule, holds its ticks, runs and repairs it by hand, and ends its jobs in any order, around a change
 //! of daylight saving time. At the end it runs the commands that status prints. A third of the seeds start at the previous
-//! feature level. `STINT_PERIODS_SEEDS` sets the number of seeds, and `STINT_SCHEDULE_SEED` the first one.
+//! feature level. `STINT_PERIODS_SEEDS` sets the number of seeds, and `STINT_SCHEDULE_SEED` the first one. With
+//! `STINT_PERIODS_WRITER`, which `tests/external/formats/periods` sets, 0.4.0 writes the state that those seeds go on with.
 
 mod cluster;
 mod edits;
 mod model;
+mod release;
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -138,6 +140,9 @@ impl Life {
 
     fn rise(&mut self) {
         self.cluster.note(|_| "the level rises".to_owned());
+        if let Some(writer) = std::env::var_os("STINT_PERIODS_WRITER") {
+            self.cluster.state = release::state_after(&writer, &self.cluster.old_log);
+        }
         let state = &self.cluster.state;
         // The first tick after `starts` has left no record, and queued jobs are no longer in a line.
         for job in state.jobs().chain(self.cluster.finished.values()).map(|job| assignment_of(job))
@@ -454,6 +459,8 @@ fn play(seed: u64, is_traced: bool) -> (Life, Result<(), Fault>) {
 fn each_period_succeeds_once_or_is_listed() {
     let count = std::env::var("STINT_PERIODS_SEEDS").map(|it| it.parse().expect("a number"));
     let all = seeds::seed()..seeds::seed() + count.unwrap_or_else(|_| stint_test_rng::seeds(100));
+    // These seeds have found faults that the first hundred miss.
+    let all = all.chain([5_139, 6_511, 9_435]);
     let faults: Vec<_> = all.filter_map(|seed| Some((seed, play(seed, false).1.err()?))).collect();
     if let Some((seed, _)) = faults.first() {
         let life = play(*seed, true).0;

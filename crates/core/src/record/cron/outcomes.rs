@@ -33,7 +33,7 @@ impl Periods {
             if let Some(near) = self.all.iter().rfind(|it| it.day_before() < time.day) {
                 let is_own = near.has_day(time.day);
                 let most = time.day.0.abs_diff(if is_own { near.day_before() } else { near.day }.0);
-                let starts_alike = is_own && near.after == new.after;
+                let starts_alike = is_own && near.after == new.after && near.outcome != Skipped;
                 new.days = if starts_alike { most } else { new.days.min(most) };
             }
         }
@@ -73,6 +73,9 @@ impl Periods {
 
     /// Records the end of a job. `others` are the periods of the cron's unfinished jobs.
     pub(crate) fn end(&mut self, mut new: TickPeriod, has_started: bool, others: &[ScheduledTime]) {
+        // The days between two ticks are rounded, but no job stands for the date of another.
+        let earlier = others.iter().map(|it| it.day).filter(|day| *day < new.day).max();
+        new.days = earlier.map_or(new.days, |day| new.days.min(new.day.0.abs_diff(day.0)));
         if new.outcome == Succeeded {
             return self.record(new, &[]);
         }
@@ -81,6 +84,7 @@ impl Periods {
         }
         let decided = self.with_jobs().filter(|it| it.outcome != Unfinished).copied();
         let held = others.iter().filter_map(|time| self.period(*time, Unfinished));
+        let held = held.map(|it| TickPeriod { days: it.days.min(1), ..it });
         let kept: Vec<_> = decided.chain(held).collect();
         self.record(new, &kept);
         // The success of a job that still has this period ends the failure.

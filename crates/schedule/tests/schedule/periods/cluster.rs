@@ -27,6 +27,8 @@ pub(super) struct Cluster {
     pub(super) has_history: bool,
     /// The commands and the jobs so far, to explain a failure.
     pub(super) trace: Option<Vec<String>>,
+    /// The entries below the current feature level.
+    pub(super) old_log: Vec<(Timestamp, Command)>,
     epoch: Epoch,
     ids: u128,
 }
@@ -43,6 +45,7 @@ impl Cluster {
             finished: BTreeMap::new(),
             has_history: !level.supports(Feature::PeriodOutcomes),
             trace: is_traced.then(Vec::new),
+            old_log: Vec::new(),
             epoch: Epoch(0),
             ids: 0,
         };
@@ -62,6 +65,9 @@ impl Cluster {
     }
 
     pub(super) fn apply(&mut self, command: Command) -> (Result<Reply, Refusal>, Vec<Event>) {
+        if self.is_old() {
+            self.old_log.push((self.now, command.clone()));
+        }
         let outcome = self.state.apply(self.now, command);
         for event in &outcome.events {
             if let Event::Ended(job) = event

@@ -173,7 +173,9 @@ impl Model {
     /// Excuses whatever is lost or doubled now, or is listed although it is done, before the `next` tick.
     pub(super) fn excuse_the_past(&mut self, status: &Status, next: Option<Assignment>) {
         let undecided = next.map_or(i64::MAX, |tick| *self.work(tick).start());
-        let wrong = self.due().into_iter().chain(self.successes.keys().copied()).filter(|it| {
+        let queued = status.unfinished.iter().flat_map(|job| self.work(*job));
+        let all = self.due().into_iter().chain(self.successes.keys().copied()).chain(queued);
+        let wrong = all.filter(|it| {
             let expected = usize::from(!self.is_listed(*it, status));
             self.count(*it, status) > expected
                 || self.count(*it, status) < expected && *it <= undecided
@@ -227,7 +229,8 @@ impl Model {
 
     /// Judges a status for which all due ticks have been processed. With `is_repaired`, its commands have been run.
     pub(super) fn check(&self, status: &Status, is_repaired: bool) -> Result<(), Fault> {
-        let end = self.successes.keys().next_back().copied();
+        // A success that a user repeats no longer counts if the repetition is canceled.
+        let end = self.successes.keys().rfind(|it| !self.excused.contains(it)).copied();
         for unit in self.due().into_iter().filter(|it| !self.dismissed.contains(it)) {
             let is_left_to_next_tick = self.need == Need::Latest && end < Some(unit);
             if self.count(unit, status) == 0
