@@ -89,6 +89,7 @@ impl Client {
             match self.rng.below(40) {
                 0..9 => self.submit(&key).await,
                 9 => self.submit_series(&key).await,
+                12 if self.rng.one_in(2) => self.submit_waiters(&key).await,
                 10..12 => self.submit_batch(&key).await,
                 12..30 => self.read().await,
                 30..33 => self.cancel_or_delete(CallKind::Cancel).await,

@@ -29,6 +29,7 @@ mod remote_worker;
 mod replica;
 mod scenario;
 mod trace;
+mod waits;
 
 use std::io::{Write as _, stdout};
 use std::process::ExitCode;

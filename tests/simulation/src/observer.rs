@@ -151,6 +151,7 @@ impl consensus::ApplyObserver for Observer {
             self.check_livelock(&observed);
             self.count_features(&observed, state);
             self.count_output(events);
+            crate::waits::observe(&self.trace, state, events);
             self.trace.observations().repeatable.extend(command.and_then(crate::late::repeatable));
         }
         if let Some(mismatch) = mismatch {

@@ -25,6 +25,7 @@ use crate::disk::SimDisk;
 use crate::net;
 use crate::observer::Observer;
 use crate::trace::{Trace, now};
+use crate::waits::{self, AWAITS};
 
 pub(crate) const PEER_PORT: u16 = 7000;
 pub(crate) const CLIENT_PORT: u16 = 8000;
@@ -159,6 +160,7 @@ impl Host {
             Gateway::start(net::listener(CLIENT_PORT).await?, replica.clone(), gateway, None)?;
         let worker =
             Worker::start(dispatcher.link(), worker(&self.name, self.sim_disk.dir(), &self.trace))?;
+        tokio::spawn(waits::report(replica.clone(), self.trace.clone()));
         if self.has_faults {
             tokio::spawn(crate::late::propose(replica.clone(), self.trace.clone()));
         }
@@ -299,7 +301,12 @@ impl Runner for FakeRunner {
         let (ms, lines, code) = (number("ms"), number("lines"), number("code"));
         let lease = attempt.lease;
         let running = RunGuard::begin(&self.trace, job, attempt);
+        let awaited = job.spec.parameters.as_ref().and_then(|all| all.get(AWAITS)?.parse().ok());
+        let (trace, run) = (self.trace.clone(), (job.id, lease));
         Box::pin(async move {
+            if let Some(awaited) = awaited {
+                waits::wait_for(&trace, run, awaited).await;
+            }
             let mut numbers = 0_u64..;
             for step in 0..lines {
                 tokio::time::sleep(Duration::from_millis(ms / lines.max(1))).await;

@@ -13,6 +13,7 @@ use stint_core::Event;
 
 use crate::fault::KINDS;
 use crate::firewall::Firewall;
+use crate::waits::ObservedWaits;
 
 /// A shared handle to everything observed so far.
 #[derive(Debug, Clone, Default)]
@@ -37,6 +38,7 @@ pub(crate) struct Observations {
     /// The hosts that are overloaded now.
     pub(crate) overloaded: BTreeSet<String>,
     pub(crate) firewall: Firewall,
+    pub(crate) waits: ObservedWaits,
     /// The applied commands that may arrive again.
     pub(crate) repeatable: Vec<stint_core::Command>,
     /// How many applied states were compared with the first one seen at their index.

@@ -39,6 +39,7 @@ const FEATURES: &[&str] = &[
     "team job claimed",
     "job prefetched",
     "secret delivered",
+    "started in the place of a waiter",
 ];
 /// The default seeds and the repeated one run at once, so that none runs alone at the end.
 const PARALLELISM: usize = 3;

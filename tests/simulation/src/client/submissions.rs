@@ -9,6 +9,7 @@ use stint_checkers::{CallKind, CallResult, KEY};
 use super::admin::DECLARED_ACTIONS;
 use super::{Client, classify, id_of};
 use crate::replica::{ACTION, CAPACITY, SERIES_ACTION};
+use crate::waits::AWAITS;
 
 const TRIES_MAX: usize = 8;
 const PAUSE: Duration = Duration::from_millis(300);
@@ -30,6 +31,21 @@ impl Client {
             json!({"action": SERIES_ACTION, "parameters": parameters, "capacityMap": {CAPACITY.0: 1}})
         };
         let jobs: Vec<_> = keys.iter().map(job).collect();
+        self.submit_until_answered("/jobs/batch", json!({"jobs": jobs}), &keys).await;
+    }
+
+    /// Submits a delayed job, and enough jobs that wait for it to take the capacity of all workers.
+    pub(super) async fn submit_waiters(&mut self, key: &str) {
+        let job = |key: &str, awaited: &str, delay: &str| {
+            let parameters =
+                json!({"ms": "0", "lines": "0", "code": "0", KEY: key, AWAITS: awaited});
+            json!({"action": ACTION, "parameters": parameters, "capacityMap": {CAPACITY.0: CAPACITY.1}, "delay": delay})
+        };
+        let known = self.jobs.len();
+        self.submit_until_answered("/jobs", job(key, "", "2s"), &[key.to_owned()]).await;
+        let Some(awaited) = self.jobs.get(known).map(ToString::to_string) else { return };
+        let keys: Vec<_> = (0..6).map(|at| format!("{key}.{at}")).collect();
+        let jobs: Vec<_> = keys.iter().map(|key| job(key, &awaited, "")).collect();
         self.submit_until_answered("/jobs/batch", json!({"jobs": jobs}), &keys).await;
     }
 

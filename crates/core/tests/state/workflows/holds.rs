@@ -53,7 +53,7 @@ impl Cluster {
     }
 
     /// Restores a backup that is a minute old.
-    fn restore(&mut self) {
+    pub(super) fn restore(&mut self) {
         self.ok(Command::ResetAfterRecovery);
         self.ok(Command::StartMaintenance(Box::new(NewMaintenance::after_restore("restore"))));
         self.wait(60_000);
