@@ -315,6 +315,11 @@ impl Replica {
         read(&self.node().applied.read().state)
     }
 
+    /// Like [`Self::with_state`], for a read of many records. Raft and the worker go on on another thread meanwhile.
+    pub fn scan_state<T>(&self, read: impl FnOnce(&State) -> T) -> T {
+        crate::blocking::in_place(|| self.with_state(read))
+    }
+
     /// Waits until this replica has applied everything committed before the call. A following
     /// [`Self::with_state`] is then linearizable.
     pub fn barrier(&self) -> BoxFuture<'_, Result<(), Error>> {

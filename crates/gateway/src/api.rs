@@ -241,7 +241,7 @@ impl Api {
         let (status, now) = (self.replica.status(), self.replica.now());
         let reads =
             Reads { backups: backup::scheduled::problems(&self.replica), ..Reads::default() };
-        let warnings = self.replica.with_state(|state| {
+        let warnings = self.replica.scan_state(|state| {
             let search = Search::new(state, &status, now, &self.offers, &reads, Scope::Cluster);
             issues::warnings(&search, KINDS)
         });
@@ -256,7 +256,7 @@ impl Api {
     ) -> Result<T, ApiError> {
         self.barrier().await?;
         let _slot = self.acquire_page_slot(caller).await?;
-        Ok(self.replica.with_state(read))
+        Ok(self.replica.scan_state(read))
     }
 
     /// Like `list`, but in steps, because a long read of the state blocks the apply loop. The callback
@@ -271,7 +271,7 @@ impl Api {
         let _slot = self.acquire_page_slot(caller).await?;
         let (mut all, mut next) = (Vec::new(), Some(after.to_owned()));
         while let Some(after) = next {
-            next = self.replica.with_state(|state| some(state, &after, &mut all));
+            next = self.replica.scan_state(|state| some(state, &after, &mut all));
         }
         Ok(all)
     }

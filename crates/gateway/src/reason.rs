@@ -65,7 +65,7 @@ pub(crate) const fn wait(reason: &WaitReason) -> &'static str {
         WaitReason::NoWorkerHas(_) => "no_worker_has",
         WaitReason::CapacityInUse { .. } | WaitReason::Reserved { .. } => "capacity_in_use",
         WaitReason::Draining(_) => "draining",
-        WaitReason::Saturated { .. } => "saturated",
+        WaitReason::Saturated { .. } | WaitReason::Full(_) => "saturated",
         WaitReason::Paused(_) => "paused",
         WaitReason::Maintenance(_) => "maintenance",
         WaitReason::Limit { .. } | WaitReason::Memory | WaitReason::Team(_) => "limit",

@@ -296,7 +296,9 @@ fn wait_detail(cause: &WaitReason) -> v0::WaitDetail {
         WaitReason::Reserved { by } => {
             v0::WaitDetail { job_ids: by.iter().map(ToString::to_string).collect(), ..detail }
         }
-        WaitReason::Draining(workers) | WaitReason::Saturated { workers, .. } => v0::WaitDetail {
+        WaitReason::Draining(workers)
+        | WaitReason::Full(workers)
+        | WaitReason::Saturated { workers, .. } => v0::WaitDetail {
             worker_ids: workers.iter().map(ToString::to_string).collect(),
             ..detail
         },

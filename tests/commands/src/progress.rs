@@ -6,7 +6,7 @@
 //! - *Progress:* some job runs that does not wait, or the state names each waiting job and what it waits for. If the jobs
 //!   of a seed compete for only one thing, they must all finish.
 //! - *No idle room:* a due job that fits starts, or a reservation explains why not. None explains a job whose waiter is
-//!   in that reservation's way.
+//!   in that reservation's way. No job that stays is said to be about to start.
 //! - *No excess:* the jobs that are not waiting stay within the limit and the capacity.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -50,6 +50,7 @@ enum Broken {
     AwaitedJobHeldBack,
     WorkerNotWoken,
     IdleRoom,
+    Unexplained,
     Excess,
 }
 
@@ -296,6 +297,9 @@ impl World {
         let active = || self.jobs(|program| program.awaited.is_empty());
         holds(active().filter(|job| self.is_limited(job)).count() <= self.slots, Broken::Excess)?;
         holds(workers().all(|worker| used_cores(worker, active()) <= CORES), Broken::Excess)?;
+        let is_soon = |job: &Job| self.state.why_waiting(job) == Some(WaitReason::Soon);
+        let has_reasons = self.state.level().supports(Feature::StoredWaits);
+        holds(!has_reasons || !self.state.jobs().any(|job| is_soon(job)), Broken::Unexplained)?;
         for job in self.state.jobs().filter(|job| job.is_claimable() && self.has_room(job)) {
             let waiter = self.jobs(|program| program.awaited.contains(&job.id)).next();
             let is_noticed = self.now > self.changed_at + REPORT_INTERVAL_MS;

@@ -60,6 +60,11 @@ impl State {
         worker.runs.len().saturating_sub(self.series.counts.get(&worker.id).copied().unwrap_or(0))
     }
 
+    /// Checks whether the worker has reported a `runs_max`, and runs that many jobs.
+    pub(crate) fn is_full(&self, worker: &Worker) -> bool {
+        worker.has_free_space(0) && !worker.has_free_space(self.slots_used(worker))
+    }
+
     /// Returns the most jobs to prefetch behind one that has just been claimed, as one of `claimed`. Each slot gets
     /// only its share of the queue, so that a few jobs still run in parallel. `asked` is the length that the worker wants.
     pub(crate) fn prefetch_count(

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::record::{
     ActionName, Bottleneck, CapacityMap, DayWait, DeclaredAction, Job, JobId, Maintenance, RuleKey,
-    Selector, TeamWait, Timestamp, Worker, WorkerId, limits,
+    SENDER_PREFIX, Selector, TeamWait, Timestamp, Worker, WorkerId, limits,
 };
 use crate::state::limiters::Passed;
 use crate::state::{ListKey, Runner, Shape, State};
@@ -81,6 +81,8 @@ pub enum WaitReason {
         /// Up to [`limits::WAIT_NAMES_MAX`] of the workers.
         workers: Vec<WorkerId>,
     },
+    /// The workers that could run it run as many jobs as they may. Lists up to [`limits::WAIT_NAMES_MAX`] of them.
+    Full(Vec<WorkerId>),
     /// The `max_running` of its action or of a shared limit is reached.
     Limit {
         /// The action or the shared limit.
@@ -158,6 +160,7 @@ impl fmt::Display for WaitReason {
             Self::Saturated { bottleneck, .. } => {
                 write!(f, "the workers that could run it are saturated ({bottleneck})")
             }
+            Self::Full(_) => f.write_str("the workers that could run it are at their worker.runs_max"),
             Self::Limit { of, max_running } => {
                 write!(f, "{of} is at its max_running of {max_running}")
             }
@@ -242,6 +245,7 @@ impl<'a> Waits<'a> {
                 | WaitReason::Team(_)
                 | WaitReason::CapacityInUse { .. }
                 | WaitReason::Saturated { .. }
+                | WaitReason::Full(_)
         );
         let own = has_workers.then(|| state.why_no_code(job).or_else(|| state.why_limited(job)));
         let own = own.flatten().or_else(|| state.why_reserved(job, workers));
@@ -372,6 +376,8 @@ impl State {
             return WaitReason::Soon;
         }
         let has_slot = |it: &Worker| self.closed_share_on(it, action, &shape.need).is_none();
+        // A notification needs no slot.
+        let is_full = |it: &Worker| self.is_full(it) && !action.starts_with(SENDER_PREFIX);
         // Fast path: every submission calls this, and usually one of the first workers can take the job.
         let could_take = |worker: &Worker| {
             worker.is_ready()
@@ -382,6 +388,7 @@ impl State {
                 && worker.capacity().fits(&CapacityMap::default(), &shape.need)
                 && worker.fits(&shape.need)
                 && has_slot(worker)
+                && !is_full(worker)
         };
         if shape.worker.is_none() && self.workers_of_action(action).any(|worker| could_take(worker))
         {
@@ -410,6 +417,11 @@ impl State {
         if let Some(first) = fitting.first().copied() {
             let free: Vec<_> = fitting.into_iter().filter(|it| has_slot(it)).collect();
             let closed = self.closed_share_on(first, action, need).filter(|_| free.is_empty());
+            let (full, free): (Vec<_>, Vec<_>) = free.into_iter().partition(|it| is_full(it));
+            if free.is_empty() && !full.is_empty() {
+                let workers = full.iter().map(|worker| worker.id).take(limits::WAIT_NAMES_MAX);
+                return WaitReason::Full(workers.collect());
+            }
             let otherwise = closed.map_or(WaitReason::Soon, WaitReason::Team);
             return self.all_saturated(&free).unwrap_or(otherwise);
         }

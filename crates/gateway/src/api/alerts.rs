@@ -32,7 +32,7 @@ impl AlertSearch {
         let quotas = replica.quota_warnings(|_| true).await;
         let reads = Reads { backups: scheduled::problems(replica), quotas, ..Reads::default() };
         let now = replica.now();
-        replica.with_state(|state| {
+        replica.scan_state(|state| {
             of_cluster(
                 &Search::new(state, status, now, &self.offers, &reads, Scope::Cluster),
                 KINDS,
@@ -50,7 +50,7 @@ impl AlertSearch {
     ) -> Result<BTreeMap<String, String>, Error> {
         let reads = Reads { blocking: blocking_runs(replica, None).await?, ..Reads::default() };
         let now = replica.now();
-        Ok(replica.with_state(|state| {
+        Ok(replica.scan_state(|state| {
             let search = Search::new(state, status, now, &self.offers, &reads, Scope::Schedules);
             of_schedules(&search, KINDS, open)
         }))

@@ -42,7 +42,7 @@ impl Api {
                     Vec::new()
                 },
             };
-            let mut all = self.replica.with_state(|state| list(state, &reads));
+            let mut all = self.replica.scan_state(|state| list(state, &reads));
             self.add_days_of_holes(&mut all.items).await?;
             self.follow_jobs(&mut all.items).await?;
             all

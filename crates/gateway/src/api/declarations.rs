@@ -52,7 +52,7 @@ impl Api {
     ) -> Result<String, ApiError> {
         self.barrier().await?;
         let current =
-            self.replica.with_state(|state| CurrentDeclarations::in_view(state, caller.view()));
+            self.replica.scan_state(|state| CurrentDeclarations::in_view(state, caller.view()));
         let write = move || {
             let action = Some(action.as_str()).filter(|action| !action.is_empty());
             let file = match &set {
@@ -174,7 +174,7 @@ impl Api {
         request: &Arc<Request>,
         is_dry_run: bool,
     ) -> Result<(Plan, Vec<String>), ApiError> {
-        let mut current = self.replica.with_state(CurrentDeclarations::from_state);
+        let mut current = self.replica.scan_state(CurrentDeclarations::from_state);
         let File { set, team, .. } = &request.file;
         if let Some(team) = team.as_ref().filter(|it| !it.is_empty() && current.team(it).is_none())
         {

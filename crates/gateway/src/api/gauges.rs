@@ -11,7 +11,7 @@ impl Api {
     /// Renders all metrics.
     pub(crate) async fn metrics_text(&self) -> String {
         let (status, now, reads) = (self.replica.status(), self.replica.now(), Reads::default());
-        let problems = self.replica.with_state(|state| {
+        let problems = self.replica.scan_state(|state| {
             gauges(&Search::new(state, &status, now, &self.offers, &reads, Scope::Cluster), KINDS)
         });
         self.metrics.text(&status, problems).await

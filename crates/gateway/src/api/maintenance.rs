@@ -96,7 +96,7 @@ impl Api {
     async fn cancel_held(&self, caller: &Caller) -> Result<(), ApiError> {
         let mut canceled = BTreeSet::new();
         loop {
-            let held: Vec<_> = self.replica.with_state(|state| {
+            let held: Vec<_> = self.replica.scan_state(|state| {
                 let held = state.jobs().filter(|job| state.restore_of(job).is_some());
                 held.map(|job| job.id).filter(|id| canceled.insert(*id)).collect()
             });

@@ -154,7 +154,7 @@ impl Api {
     ) -> Result<(), ApiError> {
         let until = now.plus(Span::from_ms(DAY_MS));
         let _slot = self.acquire_page_slot(caller).await?;
-        let crons: Vec<_> = self.replica.with_state(|state| {
+        let crons: Vec<_> = self.replica.scan_state(|state| {
             let due = state.crons().filter(|cron| {
                 cron.due().is_some_and(|at| at <= until) || cron.is_held() && !cron.is_paused()
             });

@@ -69,7 +69,7 @@ impl Api {
     pub(crate) fn queue_limits(&self, queues: &[QueueStatus]) -> Vec<Option<WaitReason>> {
         let mut all = Vec::new();
         for chunk in queues.chunks(NAMES_STEP) {
-            self.replica.with_state(|state| {
+            self.replica.scan_state(|state| {
                 let mut waits = Waits::new(state);
                 all.extend(chunk.iter().map(|queue| waits.of_queue(&queue.action)));
             });
@@ -155,5 +155,6 @@ const fn lets_jobs_through(reason: &WaitReason) -> bool {
             | WaitReason::CapacityInUse { .. }
             | WaitReason::Reserved { .. }
             | WaitReason::Saturated { .. }
+            | WaitReason::Full(_)
     )
 }

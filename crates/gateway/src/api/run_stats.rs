@@ -124,7 +124,7 @@ impl Api {
         let actions = actions.as_ref();
         // Read the running jobs first, so that one that finishes in between is found in at least one place.
         let mut jobs = match before {
-            None => self.replica.with_state(|state| running_jobs(state, actions)),
+            None => self.replica.scan_state(|state| running_jobs(state, actions)),
             Some(_) => Vec::new(),
         };
         let finished = self.replica.finished_jobs(actions, since, before, TIMELINE_JOBS_MAX).await;

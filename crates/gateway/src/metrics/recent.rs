@@ -20,7 +20,7 @@ impl RecentRuns {
         if replica.disk_hangs_for().is_some() {
             return Self(Vec::new());
         }
-        let subjects = replica.with_state(subjects);
+        let subjects = replica.scan_state(subjects);
         let labels: Vec<_> = subjects.iter().map(labels).collect();
         let all = timeout(METRICS_COUNT_TIMEOUT, replica.last_runs(subjects)).await;
         let all = all.ok().and_then(Result::ok).unwrap_or_default();

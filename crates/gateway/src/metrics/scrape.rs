@@ -33,7 +33,7 @@ impl Metrics {
         log(&mut page, status, &measures);
         disk(&mut page, status);
         let mut jobs = self.jobs.lock();
-        self.replica.with_state(|state| {
+        self.replica.scan_state(|state| {
             jobs.register_actions(state);
             cluster(&mut page, state, now, &mut jobs);
             workers::all(&mut page, state);
@@ -41,7 +41,7 @@ impl Metrics {
         });
         counted(&mut page, &jobs);
         drop(jobs);
-        self.replica.with_state(HealthMetrics::from_state).write(&mut page);
+        self.replica.scan_state(HealthMetrics::from_state).write(&mut page);
         for (family, samples) in problems {
             page.each(family, samples.into_iter().map(|(labels, count)| (labels, number(count))));
         }

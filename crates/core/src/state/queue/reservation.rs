@@ -325,6 +325,7 @@ impl State {
         let has_room = |worker: &&Worker| {
             worker.is_ready()
                 && worker.fits(&shape.need)
+                && !self.is_full(worker)
                 && self.takes_shape(worker, shape)
                 && self.may_run(worker, action)
         };

@@ -89,7 +89,7 @@ impl Api {
         let last = crons.iter().map(|cron| last_job(cron)).collect();
         let last = self.replica.job_statuses(last).await.map_err(ApiError::from_read_error)?;
         let next = self.next_runs(&crons).await?;
-        let healths: Vec<_> = self.replica.with_state(|state| {
+        let healths: Vec<_> = self.replica.scan_state(|state| {
             crons.iter().map(|cron| health_and_backfill(state, cron)).collect()
         });
         let runs = crons.into_iter().zip(last).zip(next).zip(healths);

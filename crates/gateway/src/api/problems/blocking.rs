@@ -66,7 +66,7 @@ pub(in crate::api) async fn blocking_runs(
     replica: &Replica,
     actions: Option<&BTreeSet<ActionName>>,
 ) -> Result<Vec<BlockingRun>, Error> {
-    let (jobs, schedules): (Vec<_>, Vec<_>) = replica.with_state(|state| {
+    let (jobs, schedules): (Vec<_>, Vec<_>) = replica.scan_state(|state| {
         let mut jobs = state.blocking_runs(actions, BLOCKING_AGE_MIN);
         jobs.sort_by_key(|job| job.running_since());
         let oldest = jobs.into_iter().take(BLOCKING_RUNS_MAX);

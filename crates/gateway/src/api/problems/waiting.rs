@@ -52,7 +52,7 @@ fn runs_that_wait<'a>(search: &'a Search<'_>, is_listed: fn(Span) -> bool) -> Ve
 
 fn item(state: &State, run: &Job, awaited: &Job) -> AttentionItem {
     let reason = state.why_waiting(awaited).filter(|it| *it != WaitReason::Soon);
-    let reason = reason.map_or_else(|| "no worker has a free slot".to_owned(), |it| it.to_string());
+    let reason = reason.map_or_else(|| "no worker has claimed it".to_owned(), |it| it.to_string());
     let message = format!(
         "has a running job, {}, that waits for a job of \"{}\", which cannot start: {reason}",
         run.id, awaited.spec.action
