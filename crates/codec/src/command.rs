@@ -124,7 +124,7 @@ oneof! {
         StartMaintenance(new) => StartMaintenance,
         EndMaintenance { id } => EndMaintenance(MaintenanceRef),
         Correct { job, parameters } => Correct(Correct),
-        Update { job, parameters, at: at_ms, delay: delay_ms, replaces, key } => Update(Update),
+        Update { job, parameters, at: at_ms, delay: delay_ms, replaces, key, defaulted: left_out } => Update(Update),
         Cancel { job } => Cancel(JobRef),
         ForceCancel { job } => ForceCancel(JobRef),
         Decide { job, decision } => Decide(Decide),

@@ -148,10 +148,11 @@ fn an_update_keeps_its_encoding() {
     let (at, empty, job) = (Timestamp::from_ms(5), stint_core::Parameters::new(), samples::JOB);
     let (delay, replaces) = (Some(stint_core::Span::ZERO), Some(empty.fingerprint()));
     let (parameters, key) = (Some(empty), Some(job));
-    let update = Command::Update { job, parameters, at: Some(at), delay, replaces, key };
+    let defaulted = [stint_core::DefaultedField::Retries].into_iter().collect();
+    let update = Command::Update { job, parameters, at: Some(at), delay, replaces, key, defaulted };
     let bytes = stamp(at, &encode_command(&update)).to_vec();
     let id = hex::encode(job.to_bytes());
-    let expected = format!("0805f206330a10{id}1200180520002925232284e49cf2cb3210{id}d80a0a");
+    let expected = format!("0805f206360a10{id}1200180520002925232284e49cf2cb3210{id}3a0103d80a0a");
     assert_eq!(hex::encode(&bytes), expected);
     assert_eq!(decode_proposal(&bytes), Ok((at, update)));
 }

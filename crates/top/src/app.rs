@@ -226,7 +226,7 @@ impl App {
             Command::Cancel => {
                 self.may_change
                     && self.subject_is(|job| {
-                        !is_over(job)
+                        (!is_over(job) || !job.retried_by_id.is_empty())
                             && !matches!(job.status.as_str(), "cancel_request" | "deleted")
                     })
             }
@@ -234,7 +234,9 @@ impl App {
             Command::Retry => {
                 self.may_change
                     && self.subject_is(|job| {
-                        is_over(job) && job.status != "deleted" && job.step.is_empty()
+                        let is_later =
+                            job.wait_detail.as_ref().is_some_and(|it| it.kind == "not_due");
+                        (is_over(job) || is_later) && job.status != "deleted" && job.step.is_empty()
                     })
             }
             Command::Approve | Command::Reject => self.may_change && self.awaits_approval(),

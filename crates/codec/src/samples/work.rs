@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use stint_core::{
-    ActionOffer, BackfillChange, Command, Day, Epoch, FailedJob, Flow, Hold, Level, NewMaintenance,
-    Offer, Parts, PeriodOutcome, Periods, TickPeriod, TimeRange, ValueRules,
+    ActionOffer, BackfillChange, Command, Day, Epoch, FailedJob, Flow, Hold, JobSpec, Level,
+    NewJob, NewJobExtra, NewMaintenance, Offer, Parts, PeriodOutcome, Periods, TickPeriod,
+    TimeRange, ValueRules,
 };
 
 use super::{JOB, capacity, worker_id};
@@ -24,7 +25,11 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
     let range = TimeRange { after: at(5), until: at(7) };
     let dismiss =
         BackfillChange::Dismiss { cron: "a".into(), range, from: Some(Day(-1)), to: Some(Day(2)) };
+    let extra =
+        NewJobExtra { is_restricted: true, returns_to: Some(JOB), ..NewJobExtra::default() };
+    let retry = NewJob { extra: Some(Box::new(extra)), ..NewJob::new(JOB, 3, JobSpec::of("a")) };
     vec![
+        ("returning_child", Command::Submit(retry)),
         ("values", Command::Offer(Box::new(offer))),
         ("dismiss_dates", Command::Backfill(Box::new(dismiss))),
     ]

@@ -11,7 +11,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use futures_util::future::join_all;
-use stint_core::{Command, Joiner, Level, MembersChange, WorkerId};
+use stint_core::{Command, Feature, Joiner, Level, MembersChange, WorkerId};
 use stint_failpoint::failpoint;
 use stint_storage::Store;
 use tokio::time::Instant;
@@ -146,6 +146,11 @@ impl Group {
             }
             Ok(Ok(_)) => {
                 tracing::info!(level = to.get(), "raised the cluster's feature level");
+                if to.supports(Feature::LastingWork)
+                    && let Err(error) = self.requests.complete_old_retries().await
+                {
+                    tracing::warn!(%error, "some waiting retries keep their previous settings");
+                }
             }
             Err(error) => {
                 tracing::warn!(%error, level = to.get(), "cannot raise the feature level");

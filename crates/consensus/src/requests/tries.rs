@@ -8,6 +8,7 @@ use stint_core::{
     Status,
 };
 
+use crate::blocking::in_place;
 use crate::error::Error;
 use crate::limits::{DEPENDANT_SUBMISSIONS_MAX, DEPENDANTS_RETRIED_MAX, TRIES_MAX};
 use crate::requests::handle::Requests;
@@ -29,6 +30,25 @@ impl Requests {
     pub(crate) async fn next_try(&self, job: &Job) -> Result<Option<Arc<Job>>, Error> {
         let Some(id) = job.extra().retried_by else { return Ok(None) };
         Ok(self.applied_job(id).await?.filter(|next| job.is_continued_by(next)))
+    }
+
+    /// Lets the waiting retries follow the same defaults as their first tries. Those from level 9 do not record that.
+    pub(crate) async fn complete_old_retries(&self) -> Result<(), Error> {
+        let is_old = |job: &&Arc<Job>| job.retry_from != job.id && job.can_move();
+        let retries: Vec<_> =
+            in_place(|| self.node.applied.read().state.jobs().filter(is_old).cloned().collect());
+        for retry in retries {
+            let first = self.applied_job(retry.first()).await?;
+            let defaulted = first.map_or(retry.defaulted, |it| retry.defaulted.with(it.defaulted));
+            if defaulted != retry.defaulted {
+                let (job, (parameters, at, delay, replaces, key)) = (retry.id, Default::default());
+                let update =
+                    Command::Update { job, parameters, at, delay, replaces, key, defaulted };
+                // A job that has started since is refused.
+                drop(self.propose(update, None).await?);
+            }
+        }
+        Ok(())
     }
 
     /// Returns the latest tries and outcomes of the predecessors of a job that was never released.

@@ -76,8 +76,16 @@ pub(crate) fn inherit(state: &State, retry: &mut Job, failed: &Job) {
     }
 }
 
+/// Lets further options of a job follow the defaults.
+pub(crate) fn follow(state: &mut State, events: &mut Events, id: JobId, fields: DefaultedFields) {
+    if fields != DefaultedFields::default() {
+        state.change(id, |job| job.defaulted = job.defaulted.with(fields));
+        refresh(state, events, id);
+    }
+}
+
 /// Starts to follow the defaults. A retry from before [`Feature::LastingWork`] does not say which of its options were
-/// defaults, so those that equal one count.
+/// defaults, so those that equal one count. The leader adds those that history has for its first try.
 pub(crate) fn start(state: &mut State) {
     let guess = |job: &Job| {
         let (own, default) = (job.own_options(), of(state, &job.spec.action)?);

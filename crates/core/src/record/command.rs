@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use crate::record::{
     ActionConfig, ActionName, ActionOffer, BackfillChange, CapacityMap, ChildSubmission,
-    ClaimScope, Compaction, CronKey, Decision, Declare, DeclaredOffer, Disconnect, Epoch, Firing,
-    Incarnation, JobId, JobResult, JobSpec, LeaseId, Level, LineBatch, MaintenanceId,
-    MembersChange, NewCron, NewJobExtra, NewLines, NewMaintenance, NewToken, Origin, Parameters,
-    Parent, Policy, Previous, Profile, Progress, RemoteWorkersChange, Report, RetryChain,
-    RunOptions, RunWait, Saturation, SecretsChange, SettingsChange, Span, Start, TeamName,
-    TimeReset, Timestamp, TokenHash, TokenId, Usage, WorkerId,
+    ClaimScope, Compaction, CronKey, Decision, Declare, DeclaredOffer, DefaultedFields, Disconnect,
+    Epoch, Firing, Incarnation, JobId, JobResult, JobSpec, LeaseId, Level, LineBatch,
+    MaintenanceId, MembersChange, NewCron, NewJobExtra, NewLines, NewMaintenance, NewToken, Origin,
+    Parameters, Parent, Policy, Previous, Profile, Progress, RemoteWorkersChange, Report,
+    RetryChain, RunOptions, RunWait, Saturation, SecretsChange, SettingsChange, Span, Start,
+    TeamName, TimeReset, Timestamp, TokenHash, TokenId, Usage, WorkerId,
 };
 
 mod level;
@@ -37,6 +37,8 @@ pub enum Command {
         replaces: Option<u64>,
         /// The id of the request's idempotency key. A repeat changes nothing.
         key: Option<JobId>,
+        /// Further options that follow the defaults of its action from now on.
+        defaulted: DefaultedFields,
     },
     /// Cancels a queued or running job.
     Cancel { job: JobId },

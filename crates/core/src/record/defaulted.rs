@@ -36,6 +36,11 @@ impl DefaultedFields {
         self.0 |= what.bit();
     }
 
+    #[must_use]
+    pub const fn with(self, other: Self) -> Self {
+        Self(self.0 | other.0)
+    }
+
     pub const fn contains(self, what: DefaultedField) -> bool {
         self.0 & what.bit() != 0
     }

@@ -10,6 +10,7 @@
 
 use std::sync::Arc;
 
+use futures_util::future::join_all;
 use stint_consensus::{List, PageStart};
 use stint_core::{
     BackfillChange, Bulk, Command, Filter, Job, JobId, Order, Refusal, Reply, State, Status,
@@ -258,6 +259,7 @@ impl Api {
                     Ok(new) => self.propose_bulk(caller, Bulk::Retry(vec![new]), view).await?,
                     Err(reason) => leave_undone(view, &reason),
                 }
+                self.return_dependants(first).await;
                 continue;
             }
             let count =
@@ -277,6 +279,9 @@ impl Api {
                 }
             };
             self.propose_bulk(caller, bulk, view).await?;
+            if operation.runs_jobs() {
+                join_all(now.iter().map(|job| self.return_dependants(job))).await;
+            }
         }
         Ok(rest)
     }

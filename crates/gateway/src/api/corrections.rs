@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use stint_core::{
-    Command, Feature, Job, JobId, JobSpec, NewJob, Parameters, Refusal, Reply, Span, Timestamp,
+    Command, DefaultedFields, Feature, Job, JobId, JobSpec, NewJob, Parameters, Refusal, Reply,
+    Span, Timestamp,
 };
 use stint_proto::v0;
 
@@ -140,8 +141,10 @@ impl Api {
         }
         let changes = has_parameters || at.is_some() || delay.is_some();
         let replaces = has_parameters.then(|| job.parameters_fingerprint());
-        Ok((changes || key.is_some() && is_as_requested(job, correction))
-            .then_some(Command::Update { job: job.id, parameters, at, delay, replaces, key }))
+        let defaulted = DefaultedFields::default();
+        Ok((changes || key.is_some() && is_as_requested(job, correction)).then_some(
+            Command::Update { job: job.id, parameters, at, delay, replaces, key, defaulted },
+        ))
     }
 }
 

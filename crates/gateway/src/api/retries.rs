@@ -127,7 +127,7 @@ impl Api {
     }
 
     /// Brings back the first dependants of a job that was just retried, so that the caller can wait for them at once.
-    async fn return_dependants(&self, retried: &Job) {
+    pub(super) async fn return_dependants(&self, retried: &Job) {
         if let Err(error) = Box::pin(self.replica.return_dependants(retried)).await {
             tracing::debug!(%error, job = %retried.id, "leaving dependent jobs to the leader");
         }
@@ -172,8 +172,7 @@ impl Api {
         mut job: Arc<Job>,
     ) -> Result<Arc<Job>, ApiError> {
         if let Some(first) = self.stored(Some(job.first()).filter(|id| *id != job.id)).await? {
-            let all = job.defaulted.iter().chain(first.defaulted.iter()).collect();
-            Arc::make_mut(&mut job).defaulted = all;
+            Arc::make_mut(&mut job).defaulted = job.defaulted.with(first.defaulted);
         }
         Ok(job)
     }

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use stint_core::{
-    After, Bulk, Command, Job, JobId, JobSpec, NewJob, NewJobExtra, Parent, Placement, Policy,
-    Predecessor, Priority, Span, Start, Status, Timestamp, TraceContext, UniqueUntil, limits,
+    After, Bulk, Command, DefaultedField, Job, JobId, JobSpec, NewJob, NewJobExtra, Parent,
+    Placement, Policy, Predecessor, Priority, Span, Start, Status, Timestamp, TraceContext,
+    UniqueUntil, limits,
 };
 
 use super::Generator;
@@ -78,7 +79,7 @@ impl Generator<'_> {
             state: self.text(limits::TRACE_STATE_BYTES_MAX),
         };
         NewJobExtra {
-            is_restricted: false,
+            is_restricted: self.uses(Feature::LastingWork, 3),
             returns_to: None,
             delay: self.maybe(3, || self.span()),
             is_only_retry: false,
@@ -172,6 +173,11 @@ impl Generator<'_> {
                 delay: self.maybe(2, soon),
                 replaces: self.encoding().map(|_| stint_core::Parameters::new().fingerprint()),
                 key: self.encoding().map(|_| self.some_jobs(1)[0]),
+                defaulted: self
+                    .encoding()
+                    .map(|_| self.one_of(&DefaultedField::ALL))
+                    .into_iter()
+                    .collect(),
             });
         }
         if self.encoding().is_some() {
@@ -205,9 +211,13 @@ impl Generator<'_> {
             retries,
             policy: Policy { expires_at: None, ..job.policy.clone() },
             retry_from: Some(job.id),
-            extra: self
-                .uses(Feature::Failures, 2)
-                .then(|| Box::new(NewJobExtra { is_only_retry: true, ..NewJobExtra::default() })),
+            extra: self.uses(Feature::Failures, 2).then(|| {
+                Box::new(NewJobExtra {
+                    is_only_retry: true,
+                    returns_to: self.uses(Feature::LastingWork, 2).then(|| self.parent().job),
+                    ..NewJobExtra::default()
+                })
+            }),
             retry_chain: Some(job.chain_for_retry()),
             origin: self.has(Feature::Backfills).then(|| Box::new(job.origin())),
             ..NewJob::new(self.job_id(), self.state().sequence(), spec)

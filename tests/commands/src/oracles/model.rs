@@ -144,9 +144,9 @@ impl Model {
                 unreachable!("these need features that are not modeled")
             }
             Command::Submit(new) => self.submit(new),
-            Command::Update { job, parameters, at, delay, replaces, key } => {
+            Command::Update { job, parameters, at, delay, replaces, key, defaulted } => {
                 let is_plain = parameters.is_none() && replaces.is_none() && key.is_none();
-                assert!(is_plain, "corrections are not modeled");
+                assert!(is_plain && defaulted.iter().count() == 0, "corrections are not modeled");
                 self.move_job(
                     *job,
                     delay.map(|delay| Timestamp::from_ms(self.now).plus(delay)).or(*at),

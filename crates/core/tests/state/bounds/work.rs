@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use stint_core::{
-    ActionOffer, After, Command, Epoch, Event, Job, JobId, JobOptions, JobSpec, Level, NewJob,
-    NewJobExtra, Offer, Parameters, Parent, Policy, Predecessor, Refusal, Span, Start, Status,
-    Timeout, Timestamp, When, limits,
+    ActionOffer, After, Command, DefaultedFields, Epoch, Event, Job, JobId, JobOptions, JobSpec,
+    Level, NewJob, NewJobExtra, Offer, Parameters, Parent, Policy, Predecessor, Refusal, Span,
+    Start, Status, Timeout, Timestamp, When, limits,
 };
 
 use super::cluster::{ACTION, Cluster, amounts, exit, job, new_job, number, worker};
@@ -76,7 +76,8 @@ fn after(number: u64, predecessors: &[u64]) -> NewJob {
 fn update(name: Option<&str>, key: Option<JobId>) -> Command {
     let parameters = name.map(|name| Parameters::from([(name.to_owned(), String::new())]));
     let replaces = name.map(|_| Parameters::new().fingerprint());
-    Command::Update { job: job(1), parameters, at: None, delay: Some(Span::ZERO), replaces, key }
+    let (delay, defaulted) = (Some(Span::ZERO), DefaultedFields::default());
+    Command::Update { job: job(1), parameters, at: None, delay, replaces, key, defaulted }
 }
 
 fn keyed(number: u64) -> NewJob {
@@ -138,6 +139,22 @@ fn a_retry_from_level_nine_follows_the_defaults() {
     cluster.ok(Command::RaiseLevel { to: Level::NEWEST });
     cluster.offer_defaults(options("10m", 2, 1));
     assert_eq!(cluster.options_of(retry), options("10m", 2, 2));
+    cluster.check();
+}
+
+#[test]
+fn an_update_lets_an_old_retry_follow_an_earlier_change() {
+    let mut cluster = Cluster::at_level(Level::new(9), 1_000_000, &[]);
+    cluster.offer_defaults(options("1s", 1, 1));
+    cluster.submit(new_job(1));
+    let first = cluster.fail_next();
+    let (job, defaulted) = (first.extra().retried_by.expect("a retry"), first.defaulted);
+    cluster.offer_defaults(options("10m", 2, 1));
+    cluster.ok(Command::RaiseLevel { to: Level::NEWEST });
+    assert_eq!(cluster.options_of(job), options("1s", 1, 1));
+    let (parameters, at, delay, replaces, key) = Default::default();
+    cluster.ok(Command::Update { job, parameters, at, delay, replaces, key, defaulted });
+    assert_eq!(cluster.options_of(job), options("10m", 2, 1));
     cluster.check();
 }
 
@@ -231,6 +248,7 @@ fn an_update_with_a_key_takes_effect_once() {
         delay,
         replaces: None,
         key: None,
+        defaulted: DefaultedFields::default(),
     });
     for (key, claimed) in [(8, 0), (9, 1)] {
         cluster.ok(update(None, Some(job(key))));
