@@ -52,6 +52,7 @@ mod tags;
 mod teams;
 mod time;
 mod tokens;
+pub(crate) mod versions;
 mod wait;
 mod waiters;
 mod work;
@@ -145,6 +146,8 @@ pub(crate) struct Api {
     stream_starts: Arc<FairSlots>,
     slot_timeout: Duration,
     backups: Arc<Semaphore>,
+    /// One permit, for an edit with `ifVersion`.
+    edits: Semaphore,
     stopping: watch::Receiver<bool>,
 }
 
@@ -173,6 +176,7 @@ impl Api {
             pages: Arc::new(FairSlots::with_one_reserved(config.pages_at_once)),
             stream_starts: Arc::new(FairSlots::with_one_reserved(config.pages_at_once)),
             backups: Arc::new(Semaphore::new(limits::BACKUPS_MAX)),
+            edits: Semaphore::new(1),
             replica,
             stopping,
         }

@@ -152,6 +152,7 @@ pub(crate) fn job(view: &JobView) -> v0::Job {
         retry_from_id: job.retry_from.to_string(),
         earlier_retry_id: String::new(),
         latest_id: String::new(),
+        version: String::new(),
         worker_id: or_empty(job.extra().worker),
         worker_host: or_empty(job.extra().attempts.last().map(|last| view.hosts.get(last))),
         short_id: view.short_id.clone(),

@@ -5,6 +5,7 @@ import { get, may } from "./api.js";
 import { backlogNotice } from "./backlog.js";
 import { called, declaredBy, edit, inWords, nextRun, outcome, place } from "./cron.js";
 import { amounts, counted, number, parameters, selector } from "./format.js";
+import { graphView } from "./graph.js";
 import { gridView } from "./grid.js";
 import { historyView } from "./history.js";
 import { held, startButton } from "./maintenance.js";
@@ -13,7 +14,7 @@ import { outcomeStrip, summaries } from "./outcomes.js";
 import { revisionNote } from "./revisions.js";
 import { preview } from "./sets.js";
 import { submit } from "./submit.js";
-import { follow } from "./watch.js";
+import { LOOK_MS, follow } from "./watch.js";
 import { go, ownPath } from "./site.js";
 import { listFilters, tagLinks } from "./listing.js";
 
@@ -92,8 +93,10 @@ function one() {
   const definition = h("section.card", { "aria-labelledby": "definition-title", hidden: true });
   const grid = gridView(() => refresh());
   const history = historyView(chosen);
+  const workflow = h("section.card", { id: "workflow", "aria-label": "Workflow", hidden: true });
   let hasSteps = false;
-  fill(main, title, h("div.stack", backlogNotice(chosen), history.element, h("div.halves", facts, told), grid.element,
+  let drawnSteps;
+  fill(main, title, h("div.stack", backlogNotice(chosen), workflow, grid.element, history.element, h("div.halves", facts, told),
     h("section", { "aria-labelledby": "crons-title" },
       h("div.tools", h("h2", { id: "crons-title" }, "Schedules"), h("span.push"), may("PutCron", { action: chosen }) && h("button", { type: "button", "data-key-press": "n", onclick: () => edit(undefined, refresh, { action: chosen }) }, "New schedule")), table, none),
     definition));
@@ -117,6 +120,12 @@ function one() {
     for (const cron of crons) cron.recent = recent.get(cron.id);
     document.title = visible(`${chosen} · actions · stint`);
     hasSteps = isWorkflow(action);
+    workflow.hidden = !hasSteps;
+    if (hasSteps && drawnSteps !== (drawnSteps = JSON.stringify(action.steps))) {
+      const graph = graphView();
+      fill(workflow, h("h2", counted(action.steps.length, "step")), graph.element);
+      graph.draw(action.steps.map((definition) => ({ definition })));
+    }
     const canRun = hasSteps || action.workers.length > 0;
     fill(title, h("h1", chosen), !canRun && runners(action), held(action.maintenance), h("div.buttons",
       may("SubmitJob", { action: chosen }) && canRun && !action.stepOf && h("button", { type: "button", onclick: () => submit({ action: chosen }) }, "Submit a job"),
@@ -142,7 +151,6 @@ function one() {
       row("Declared by", sayer(action)), row("Team", action.team), row("Tags", tagLinks("/actions", action.tags)),
       row("Last change", revision && [revisionNote(revision), may("Declare", action) && [" ", h("a", { href: `/declare?set=${encode(action.set)}#revisions` }, "all revisions")]]),
       row("Step of", action.stepOf && h("a", { href: `/actions/${encode(action.stepOf)}` }, action.stepOf)),
-      row("Steps", action.steps?.map((it) => it.name).join(", ")),
       !hasSteps && row("Offered by", action.workerCount > WORKERS_NAMED ? runners(action) : action.workers.map((it, index) => [index > 0 && ", ", workerLink(it, names.get(it))])),
       row("Where", selector(action.where)), row("Prefer", action.prefer),
       row("Jobs", h("a", { href: `/jobs?action=${encode(chosen)}` }, "view all")),
@@ -162,8 +170,9 @@ function one() {
     const request = { text: `set = ${JSON.stringify(set)}\n`, prune: true, action: chosen };
     return preview({ title: `Remove ${chosen}?`, note: "New jobs will be rejected. Existing jobs will still run.", verb: "Remove", request, done: () => go("/actions") });
   }
-  const refresh = follow(["crons", "cron jobs", "workers", "queues"], load);
+  const refresh = follow(["crons", "cron jobs", "workers", "queues"], load, LOOK_MS);
   // `load` reports an action that the user may not see.
-  follow(["ended jobs"], () => history.load(`/actions/${encode(chosen)}/stats`).catch((error) => { if (error.status !== 403) throw error; }));
+  const loadHistory = async () => history.load(`/actions/${encode(chosen)}/stats`, (await get("/failures", { action: chosen })).total);
+  follow(["ended jobs"], () => loadHistory().catch((error) => { if (error.status !== 403) throw error; }), LOOK_MS);
   follow(["jobs"], () => hasSteps && grid.load({ action: chosen }));
 }

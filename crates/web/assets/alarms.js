@@ -5,6 +5,7 @@ import { get, may, post, query } from "./api.js";
 import { declaredBy } from "./cron.js";
 import { number, pill, time } from "./format.js";
 import { lastRun, trouble } from "./health.js";
+import { plain } from "./messages.js";
 import { LOOK_MS, follow } from "./watch.js";
 import { sited } from "./site.js";
 
@@ -56,7 +57,7 @@ function notifierRow(notifier) {
   const verb = paused ? "Resume" : "Pause";
   return h("tr",
     h("td", h("a", { href: `/jobs${query({ action })}`, title: "View messages", "data-name": "open" }, h("b", name)), h("span.why", kind, kind === "action" && ` ${action}`, ", ", declaredBy(notifier))),
-    h("td", h(`span.pill.${tone}`, state), trouble(health), problem && h("span.why", problem), pending > 0 && h("span.why", `${number(pending)} pending`)),
+    h("td", h(`span.pill.${tone}`, state), trouble(health), problem && h("span.why", plain(problem)), pending > 0 && h("span.why", `${number(pending)} pending`)),
     h("td", lastRun(health.lastRun), test && h("a.line-of", { href: `/jobs/${test.id}#output`, "data-name": "tested" }, "your test ", pill(test.status))),
     h("td.acts", may("TestNotifier", { set: notifier.set }) && button("Send a test", "test", async () => tests.set(name, await post(`/notifiers/${encode(name)}/test`))),
       // The queue of an action may hold other jobs than messages.

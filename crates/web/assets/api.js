@@ -1,5 +1,6 @@
 // The API as everybody has it, with the session of this browser.
 
+import { plainError } from "./messages.js";
 import { bus } from "./watch.js";
 import { go, ownPath, sited } from "./site.js";
 
@@ -55,7 +56,7 @@ export async function declareAsShown(value, { plan }) {
     await declare({ ...value, plan });
     return true;
   } catch (error) {
-    if (error.status === 409 && (await declare({ ...value, dryRun: true })).plan !== plan) return false;
+    if (error.status === 409 && error.detail.field !== "ifVersion" && (await declare({ ...value, dryRun: true })).plan !== plan) return false;
     throw error;
   }
 }
@@ -110,7 +111,7 @@ async function ask(method, path, value, headers = {}, patience = PATIENCE_MS) {
     await new Promise(() => {});
   }
   if (error.code === "NO_LEADER") bus.dispatchEvent(new Event("leaderless"));
-  throw new Refused(response.status, error.code ?? String(response.status), error.message ?? `HTTP status ${response.status}`, error.detail);
+  throw new Refused(response.status, error.code ?? String(response.status), plainError(error.message ?? `HTTP status ${response.status}`, error.detail?.field), error.detail);
 }
 
 // The session has ended: its token was revoked, or has expired.

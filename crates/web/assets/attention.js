@@ -2,6 +2,7 @@
 
 import { act, fill, h, keyed, toast } from "./dom.js";
 import { get, may, post, query } from "./api.js";
+import { activity } from "./activity.js";
 import { place } from "./cron.js";
 import { counted, number, short, time } from "./format.js";
 import { endButton, progressOf, showContinuingSteps, startButton, withDetails } from "./maintenance.js";
@@ -9,9 +10,11 @@ import { canResume, resume } from "./run.js";
 import { ago } from "./time.js";
 import { LOOK_MS, bus, follow, status } from "./watch.js";
 import { errorLine } from "./failure.js";
+import { plain } from "./messages.js";
 import { overview } from "./overview.js";
 import { dismissButton } from "./retry.js";
 import { groupRow, remarks, withGroups } from "./unresolved.js";
+import { addVariants } from "./variants.js";
 
 const GRAVE = ["critical", "failing", "missing", "failed", "stuck", "dead"];
 const ON_PURPOSE = ["paused", "maintenance", "draining", "waiting"];
@@ -20,16 +23,17 @@ const COUNTED = { failed: "error,worker_dead,worker_shutdown", stuck: "waiting",
 
 const encode = encodeURIComponent;
 const summary = h("p.faint", { role: "status" });
+const heading = h("div.card-head", { hidden: true }, h("h2", "Needs attention"), summary);
 const list = h("ul.card.needs", { hidden: true });
 const rest = h("p.faint");
 const calm = h("section.card.all-well", { hidden: true }, h("h2", h("span.dot.good"), " Nothing needs attention"),
-  h("p.faint", "Nothing is failing, late, stuck or paused. This page updates automatically."));
+  h("p.faint", "Nothing is failing, stuck or paused, and no alarm is raised."));
 // The retries that were started here, by the job that failed: its item stays until they succeed.
 const retries = new Map();
 // The failed jobs of the items, by id. A finished job does not change, so each is fetched once.
 let failedJobs = new Map();
 
-fill(document.getElementById("main"), h("div.title", h("h1", "Needs attention"), summary, h("div.buttons", startButton())), h("div.stack", list, calm, rest, overview()));
+fill(document.getElementById("main"), h("div.title", h("h1", "Overview"), h("div.buttons", startButton())), h("div.stack", activity(), heading, list, calm, rest, overview()));
 
 // That all is well is said only while it is known.
 bus.addEventListener("status", () => { calm.hidden ||= !status.replica || !status.leader; });
@@ -40,13 +44,13 @@ async function load() {
     throw error;
   });
   const rows = [...withGroups(items, unresolved), ...await withDetails(maintenance)];
-  await loadFailedJobs(rows);
+  await Promise.all([loadFailedJobs(rows), addVariants(unresolved?.groups ?? [])]);
   const others = Object.entries(leftOut ?? {});
   const count = others.reduce((sum, [, more]) => sum + more, rows.length);
   const said = count ? counted(count, "item") : "";
   // Screen readers read it out whenever it is written.
   if (summary.textContent !== said) fill(summary, said);
-  list.hidden = count === 0;
+  list.hidden = heading.hidden = count === 0;
   calm.hidden = count > 0;
   keyed(list, withKeys(rows), (it) => it.key, (it) => (it.group ? groupRow(it.group, refresh) : row(it)));
   fill(rest, others.length > 0 && `Not shown: ${others.map(([kind, more]) => `${number(more)} more ${kind}`).join(", ")}.`, remarks(unresolved));
@@ -70,14 +74,15 @@ function withKeys(items) {
 }
 
 function row(item) {
-  const { kind, description, since, health } = item;
+  const { kind, since, health } = item;
+  const description = plain(item.description);
   const tone = GRAVE.includes(kind) ? "bad" : ON_PURPOSE.includes(kind) ? "calm" : "warn";
   return h("li", h(`span.pill.${tone}`, kind === "maintenance" ? "held" : kind),
     h("div", h("a.plain", { href: pageOf(item), "data-name": "open" }, description[0].toUpperCase() + description.slice(1)),
       h("span.why", since && ["since ", time(since), ago(since, { before: " (", after: ")" })],
         item.maintenance && progressOf(item.maintenance),
         health?.lastSuccess && [", last success ", time(health.lastSuccess)], item.retrying && "; a retry is under way"),
-      item.holes?.map((it) => h("span.why", h("code", `stint cron backfill ${item.action}${item.name ? ` --name ${item.name}` : ""} --from ${it.from} --to ${it.to} --holes`))),
+      item.holes?.length > 0 && h("span.why", h("a", { href: place(item) }, "Run or dismiss these days")),
       item.jobID && ["failing", "failed"].includes(kind) && errorLine(item.jobID)),
     h("div.buttons", { role: "group", "aria-label": description }, links(item), buttons(item)));
 }

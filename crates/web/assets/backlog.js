@@ -14,9 +14,20 @@ import { LOOK_MS, follow } from "./watch.js";
 
 // A job that has waited less is about to start, and the notice would only flicker.
 const NOTICE_AFTER_MS = 2000;
+// The rates of a younger backlog are mostly those of the burst that has filled it.
+const MEASURED_AFTER_MS = 60000;
 
-/** @param {Queue} queue */
-export const emptyIn = ({ emptyInSeconds }) => (emptyInSeconds === undefined ? "not shrinking" : span(emptyInSeconds * 1000));
+/**
+ * Says when a backlog will be gone. It calls one "not shrinking" only if that is known.
+ * @param {Queue} queue
+ */
+export function emptyIn({ emptyInSeconds, paused, maintenance, running, oldestDue = "", arrivalsPerMinute, completionsPerMinute }) {
+  if (emptyInSeconds !== undefined) return span(emptyInSeconds * 1000);
+  const age = Date.now() - Date.parse(oldestDue);
+  const isStopped = paused || maintenance || (running === 0 && completionsPerMinute === 0 && age >= NOTICE_AFTER_MS);
+  const isOutpaced = age >= MEASURED_AFTER_MS && completionsPerMinute > 0 && arrivalsPerMinute >= completionsPerMinute;
+  return isStopped || isOutpaced ? "not shrinking" : "no estimate yet";
+}
 
 /** @param {Queue} queue */
 export const unresolvedJobs = ({ action }) => `/jobs${query({ action, unresolved: true })}`;
@@ -32,7 +43,7 @@ export function backlogNotice(action) {
   /** @param {Queue} it */
   const draw = (it) => h("div",
     it.due > 0 && h("p", h("a", { href: `/queues${query({ text: action })}`, "data-name": "queue" }, h("b", counted(it.due, "job is waiting", "jobs are waiting"))),
-      ", the oldest for ", ago(it.oldestDue), `: ${it.limitedBy}. The queue ${it.emptyInSeconds === undefined ? "is" : "will be empty in about"} ${emptyIn(it)}.`),
+      ", the oldest for ", ago(it.oldestDue), `: ${it.limitedBy}`, it.emptyInSeconds === undefined ? ` (${emptyIn(it)}).` : `. The queue will be empty in about ${emptyIn(it)}.`),
     it.unresolved > 0 && h("p", h("a", { href: unresolvedJobs(it), "data-name": "unresolved" }, h("b", counted(it.unresolved, "failed job is unresolved", "failed jobs are unresolved")))));
   follow(["jobs", "queues"], async () => {
     /** @type {Queue[]} */

@@ -3,6 +3,7 @@
 import { act, confirm, dialog, fill, h, header, region, toast } from "./dom.js";
 import { get, may, me, post, remove } from "./api.js";
 import { bytes, counted, number, time } from "./format.js";
+import { plain } from "./messages.js";
 import { lookUpNames } from "./names.js";
 import { plot, seconds } from "./plot.js";
 import { bus, status } from "./watch.js";
@@ -77,7 +78,7 @@ function row(cluster, member, health) {
   return h("tr",
     h("td", h("code", member.id), (names.get(member.id) ?? member.id) !== member.id && ` ${names.get(member.id)}`, member.id === cluster.replicaID && h("span.faint", " (this replica)")),
     h("td", member.isLeader ? h("b", "leader") : member.isVoter ? "follower" : "learner"),
-    h("td", health === "OK" ? h("span.pill.good", "healthy") : isUnknown ? h("span.faint", "unknown") : h("span.pill.bad", health)),
+    h("td", health === "OK" ? h("span.pill.good", "healthy") : isUnknown ? h("span.faint", "unknown") : h("span.pill.bad", plain(health))),
     h("td.num", member.lag === undefined ? h("span.faint", "–") : counted(member.lag, "entry", "entries")),
     h("td.num", room(member)),
     h("td.num", member.version ?? h("span.faint", "–")),

@@ -1,11 +1,12 @@
 // One cron: where it is, how it is called, how its last job stands, and the form for it.
 
-import { confirm, dialog, fill, h } from "./dom.js";
+import { act, dialog, fill, h, toast } from "./dom.js";
 import { get, may, post } from "./api.js";
 import { differences } from "./diff.js";
+import { ABSENT, versioned } from "./edit.js";
 import { held } from "./maintenance.js";
 import { freeFields, isLine, lines, parametersOf, tell, whole } from "./form.js";
-import { parseAmounts, pill, shownZone, zoned } from "./format.js";
+import { SKIP_REASONS, number, parseAmounts, pill, short, shownZone, zoned } from "./format.js";
 import { lastRun, trouble } from "./health.js";
 import { onSubmit } from "./once.js";
 import { ago } from "./time.js";
@@ -53,10 +54,26 @@ export function declaredBy({ set }) {
 }
 
 // Ticks to come, by the clock of the zone that their schedule speaks of.
-export function ticksOf({ ticks, timeZone, inWords: words }) {
-  if (!ticks.length) return h("p.faint", "This schedule never runs.");
+export function ticksOf({ ticks, timeZone, inWords: words }, lastDay) {
+  if (!ticks.length) return h("p.faint", `This schedule has no more runs${lastDay ? `: its last day is ${lastDay}` : ""}.`);
   return [h("p.faint", words && `Runs ${words}${isUTC && timeZone ? `, ${timeZone}` : ""}. `, "Times in ", h("b", shownZone(!isUTC && timeZone))),
     h("ol.ticks", ticks.map((it) => h("li", zoned(it, timeZone), h("span.faint", " ", ago(it, { before: "in " })))))];
+}
+
+export const skippedTicks = (cron) => {
+  const reasons = Object.entries(cron.skipped ?? {}).filter(([, count]) => count > 0);
+  return reasons.length ? reasons.map(([reason, count]) => h("span.why", `${number(count)}: ${SKIP_REASONS[reason] ?? reason}`)) : h("span.faint", "none");
+};
+
+export function cronButtons(cron, refresh) {
+  const button = (label, name, work, kind = "small") => act(label, { kind, "aria-label": `${label} ${called(cron)}`, "data-name": name }, async () => { await work(); refresh(); });
+  return [
+    may("RunCron", cron) && button("Run now", "run", async () => { const job = await post(place(cron, "/run")); toast(`Submitted job ${short(job.id)}.`); }),
+    cron.isPaused
+      ? may("ResumeCron", cron) && button("Resume", "pause", () => post(place(cron, "/resume")))
+      : may("PauseCron", cron) && button("Pause", "pause", () => post(place(cron, "/pause"))),
+    may("PutCron", cron) && h("button.small", { type: "button", "aria-label": `Edit ${called(cron)}`, "data-name": "edit", onclick: () => edit(cron, refresh) }, "Edit"),
+  ];
 }
 
 // What is put, as lines of a file of declarations.
@@ -71,10 +88,15 @@ function written(it) {
   return [...said, ...told].map(([key, value]) => `${key} = ${JSON.stringify(value)}`);
 }
 
+const stored = (cron) => written({ ...cron, paused: cron.isPaused, retries: cron.noRetries ? 0 : cron.retries || undefined });
+const versionOf = (cron) => (cron ? { version: cron.version, lines: stored(cron) } : ABSENT);
+const current = (cron) => get(place(cron)).catch((error) => {
+  if (error.status !== 404) throw error;
+});
+
 // What changes if `wanted` is put where `former` is, written as the cluster writes it of declarations.
 function change(former, wanted) {
-  const there = { ...former, paused: former.isPaused, retries: former.noRetries ? 0 : former.retries || undefined };
-  const [before, after] = [written(there), written({ paused: there.paused, ...wanted })];
+  const [before, after] = [stored(former), written({ paused: former.isPaused, ...wanted })];
   const signed = (sign, some, others) => some.filter((line) => !others.includes(line)).map((line) => `\n    ${sign} ${line}`);
   const changed = [...signed("-", before, after), ...signed("+", after, before)];
   return changed.length ? differences([`~ schedule ${former.name ? `${former.name} ` : ""}of ${former.action}${changed.join("")}`]) : h("p.faint", "No changes.");
@@ -92,6 +114,12 @@ export async function edit(cron, refresh = () => location.reload(), like = {}) {
   const problem = h("p.problem", { role: "alert", hidden: true });
   const given = Object.entries(cron?.parameters ?? {});
   const long = freeFields(given.filter((it) => !isLine(it)), "Add a multi-line parameter");
+  async function reopen() {
+    const now = cron && await current(cron);
+    box.close();
+    await (now ? edit(now, refresh) : refresh());
+  }
+  const saver = versioned({ subject: cron ? "this schedule" : "a schedule of this action and name", shown: versionOf(cron), load: () => current(read()).then(versionOf), discard: reopen, repeat: () => form.requestSubmit() });
   const form = h("form.submit",
     cron?.set && h("p.warn", `This schedule is declared in the set ${cron.set}. Changes made here last until that set is applied again.`),
     cron ? h("input", { type: "hidden", name: "action", value: cron.action })
@@ -120,7 +148,7 @@ export async function edit(cron, refresh = () => location.reload(), like = {}) {
     h("label.field", h("span", "Parameters (NAME=VALUE, one per line)"), h("textarea", { name: "parameters", rows: 3, spellcheck: "false" }, given.filter(isLine).map((it) => it.join("=")).join("\n"))),
       long.rows, long.add),
     cron && h("fieldset", h("legend", "Changes"), changes),
-    problem, h("div.buttons", h("button.primary", cron ? "Save" : "Create"), h("button", { type: "button", onclick: () => box.close() }, "Cancel")));
+    saver.element, problem, h("div.buttons", h("button.primary", cron ? "Save" : "Create"), h("button", { type: "button", onclick: () => box.close() }, "Cancel")));
   const box = dialog(cron ? `Edit schedule ${called(cron)}` : "New schedule", form);
 
   const calendars = (name) => form.elements[name].value.split(",").map((it) => it.trim()).filter(Boolean);
@@ -153,11 +181,11 @@ export async function edit(cron, refresh = () => location.reload(), like = {}) {
     const mine = round;
     const data = new FormData(form);
     compare();
-    const asked = { schedule: data.get("schedule"), timeZone: data.get("timeZone"), except: calendars("except").join(), only: calendars("only").join(), shift: data.get("shift"), starts: data.get("starts"), ends: data.get("ends"), every: data.get("every").trim() };
+    const asked = { schedule: data.get("schedule"), timeZone: data.get("timeZone"), except: calendars("except").join(), only: calendars("only").join(), shift: data.get("shift"), starts: data.get("starts"), ends: data.get("ends"), every: data.get("every").trim(), jitter: data.get("jitter").trim() };
     for (const name of Object.keys(asked)) form.elements[name].removeAttribute("aria-invalid");
     try {
-      const next = await get("/schedules/next", { ...asked, n: 10 });
-      if (mine === round) fill(preview, ticksOf(next));
+      const next = await get("/schedules/next", { ...asked, ...(asked.jitter && { action: data.get("action"), name: data.get("name").trim() }), n: 10 });
+      if (mine === round) fill(preview, ticksOf(next, asked.ends));
     } catch (error) {
       if (mine !== round) return;
       fill(preview, h("p.problem", error.detail?.problem ?? error.message));
@@ -168,9 +196,7 @@ export async function edit(cron, refresh = () => location.reload(), like = {}) {
   onSubmit(form, async () => {
     problem.hidden = true;
     try {
-      const value = read();
-      if (!cron && !await mayReplace(value)) return;
-      await post("/crons", value);
+      if (!await saver.send((version) => post("/crons", { ...read(), ...version }))) return;
       box.close();
       refresh();
     } catch (error) {
@@ -178,13 +204,4 @@ export async function edit(cron, refresh = () => location.reload(), like = {}) {
     }
   });
   look();
-}
-
-// Whether a new cron may be put: an action has one of each name, and one without.
-async function mayReplace(cron) {
-  const former = await get(place(cron)).catch((error) => {
-    if (error.status !== 404) throw error;
-  });
-  if (!former) return true;
-  return confirm(`${called(cron)} already has a schedule`, ["The new one will replace it:", change(former, cron)], "Replace");
 }

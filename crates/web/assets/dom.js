@@ -3,6 +3,7 @@
 import { keep } from "./keep.js";
 import { confirmOnEnter, once, settle } from "./once.js";
 import { sited } from "./site.js";
+import { noteDrawn, pinnedRows, steadyOrder } from "./steady.js";
 
 const SVG = "http://www.w3.org/2000/svg";
 
@@ -68,20 +69,30 @@ export function fill(element, ...things) {
 // neither the focus nor a selection is lost.
 export function keyed(parent, items, keyOf, draw) {
   const known = new Map([...parent.children].map((child) => [child.dataset.key, child]));
+  const wanted = new Map(items.map((item) => [String(keyOf(item)), item]));
+  const pinned = pinnedRows(parent);
+  const order = steadyOrder([...wanted.keys()], pinned.map((it) => it.dataset.key), (key) => known.has(key));
+  const before = [...known.keys()];
+  let isBehind = pinned.length > 0 && order.join() !== [...wanted.keys()].join();
   let place = parent.firstElementChild;
-  for (const item of items) {
-    const key = String(keyOf(item));
-    const state = JSON.stringify(item);
+  for (const [index, key] of order.entries()) {
+    const state = JSON.stringify(wanted.get(key));
     let child = known.get(key);
     known.delete(key);
-    if (!child || child.state !== state) {
-      const drawn = draw(item);
+    child?.classList.toggle("gone", !wanted.has(key));
+    if (wanted.has(key) && child?.state !== state) {
+      let drawn = draw(wanted.get(key));
       drawn.dataset.key = key;
       drawn.state = state;
       if (child) {
-        const restore = keep(child);
-        if (place === child) place = drawn;
+        const [restore, isFirst] = [keep(child), place === child];
+        const height = index < pinned.length - 1 && child.offsetHeight;
         child.replaceWith(drawn);
+        if (height && Math.abs(drawn.offsetHeight - height) > 1) {
+          drawn.replaceWith(drawn = child);
+          isBehind = true;
+        }
+        if (isFirst) place = drawn;
         restore(drawn);
       }
       child = drawn;
@@ -90,6 +101,8 @@ export function keyed(parent, items, keyOf, draw) {
     else parent.insertBefore(child, place);
   }
   for (const child of known.values()) child.remove();
+  const hasShifted = before.some((key, index) => index < order.length && order[index] !== key);
+  noteDrawn(parent, hasShifted, isBehind && { row: parent.children[pinned.length - 1], redraw: () => keyed(parent, items, keyOf, draw) });
 }
 
 // Says something for a few seconds, also to those who listen.

@@ -4,6 +4,7 @@ import { h } from "./dom.js";
 import { get } from "./api.js";
 import { pieces } from "./ansi.js";
 import { ending } from "./format.js";
+import { plain } from "./messages.js";
 
 // The end of the output that is searched for a line from stderr.
 const TAIL_LINES = 20;
@@ -42,6 +43,6 @@ export function errorLine(id) {
   const line = cache.get(id) ?? lastLine(id);
   cache.set(id, line);
   const element = h("span.error-line");
-  line.then((text) => text && element.append(h("code", text)), () => cache.delete(id));
+  line.then((text) => text && element.append(h("code", plain(text))), () => cache.delete(id));
   return element;
 }

@@ -39,11 +39,11 @@ function clockOf(zone) {
 export const shownZone = (zone) => clockOf(zone || "UTC").zone;
 
 // A time by the clock of a zone: Fri Dec 25 03:30:00.
-export function zoned(text, zone) {
+export function zoned(text, zone, isLabeled = isUTC) {
   const date = new Date(text);
   const at = Object.fromEntries(clockOf((!isUTC && zone) || "UTC").format.formatToParts(date).map(({ type, value }) => [type, value]));
   const year = Number(at.year) === new Date().getFullYear() ? "" : ` ${at.year}`;
-  return h("time", { datetime: text, title: isUTC ? text : `${text}, local time ${clock(text)}` }, `${at.weekday} ${at.month} ${at.day}${year} ${at.hour}:${at.minute}:${at.second}`, isUTC && " UTC");
+  return h("time", { datetime: text, title: isUTC ? text : `${text}, local time ${clock(text)}` }, `${at.weekday} ${at.month} ${at.day}${year} ${at.hour}:${at.minute}:${at.second}`, isLabeled && ` ${shownZone(!isUTC && zone)}`);
 }
 
 // How long something took: 350 ms, 12.4 s, 3 m 05 s, 2 h 04 m, 3 d 4 h.
@@ -94,7 +94,6 @@ const STATUSES = {
   deleted: "deleted",
 };
 
-export const STATUS_NAMES = Object.keys(STATUSES);
 export const statusName = (status) => STATUSES[status] ?? status;
 
 export function pill(status) {
@@ -155,5 +154,5 @@ export const SKIP_REASONS = {
   maintenance: "held for maintenance", expired: "it did not start in time", merged: "a waiting job stands for it", covered: "its date or period already had a job",
   queue_full: "the queue was full", no_such_action: "no worker offers the action", too_many_shapes: "too many kinds of jobs were waiting", too_many_parameters: "too many parameters",
   bad_parameters: "invalid parameters", calendar: "excluded by a calendar", replaced: "the schedule was replaced", deleted: "the schedule was deleted",
-  worker_gone: "the worker was dead or stopped", worker_draining: "the worker was draining", no_worker: "no worker had the action and matching labels",
+  fired_early: "it had already run", worker_gone: "the worker was dead or stopped", worker_draining: "the worker was draining", no_worker: "no worker had the action and matching labels",
 };

@@ -4,6 +4,7 @@ import { dialog, fill, h, toast } from "./dom.js";
 import { isSigningOut, me } from "./api.js";
 import { bus, status } from "./watch.js";
 import { counted, roles } from "./format.js";
+import { plain } from "./messages.js";
 import "./session.js";
 import { go } from "./site.js";
 import { isUTC, switchZone } from "./zone.js";
@@ -43,7 +44,7 @@ function show() {
   } else if (!leader) {
     fill(health, h("span.dot.bad"), "no leader");
     fill(banners, h("p.banner.bad", h("b", "This replica has no leader. "),
-      "Changes and updates are unavailable until one is elected, which takes a second or two if a majority is up. Details: ", status.why));
+      "Changes and updates are unavailable until one is elected, which takes a second or two if a majority is up. Details: ", plain(status.why)));
   } else {
     // A follower does not know how the others are, and says so.
     const all = cluster?.members ?? [];
@@ -53,7 +54,7 @@ function show() {
     const count = ofActions.reduce((sum, it) => sum + it.count, 0);
     fill(health, cluster && [h(`span.dot${unwell ? ".warn" : ".good"}`), unwell ? `${unwell} of ${counted(all.length, "replica")} unhealthy` : counted(all.length, "replica")],
       count > 0 && h("a.warn", { href: "/", title: ofActions.map((it) => it.text).join("\n") }, counted(count, "warning")));
-    fill(banners, warnings.filter((it) => it.kind !== "action").map((it) => h("p.banner.warn", it.text)));
+    fill(banners, warnings.filter((it) => it.kind !== "action").map((it) => h("p.banner.warn", plain(it.text))));
   }
 }
 
@@ -65,7 +66,7 @@ function elsewhere(cluster) {
   return ["Open this page on another replica:", links];
 }
 
-const PLACES = { h: "/", j: "/jobs", q: "/queues", c: "/crons", a: "/actions", m: "/alarms", w: "/workers", l: "/cluster", s: "/settings" };
+const PLACES = { h: "/", j: "/jobs", q: "/queues", c: "/crons", a: "/actions", t: "/sets", m: "/alarms", w: "/workers", l: "/cluster", s: "/settings" };
 let isGoing = false;
 
 addEventListener("keydown", (event) => {
@@ -85,7 +86,7 @@ addEventListener("keydown", (event) => {
 
 function keys() {
   const all = [
-    ["g then h, j, q, c, a, m, w, l, s", "go to overview, jobs, queues, schedules, actions, alarms, workers, cluster, settings"],
+    ["g then h, j, q, c, a, t, m, w, l, s", "go to overview, jobs, queues, schedules, actions, sets, alarms, workers, cluster, settings"],
     ["/", "search"],
     ["n", "new job, schedule, action or token"],
     ["s, e, f", "in job output: start, end, follow"],

@@ -1,4 +1,4 @@
-// Draws the steps of a run as a graph, from left to right.
+// Draws the steps of a run or a workflow as a graph, from left to right.
 
 import { fill, h, keyed, region, s } from "./dom.js";
 import { span } from "./format.js";
@@ -86,25 +86,41 @@ function edgesInto({ column, row, sources, definition }, width) {
   return [curves, definition && sources.length > 0 && s("path", { d: `M${x - 6} ${y - 4}l6 4l-6 4` })];
 }
 
-/**
- * @param {Step} step
- * @param {Cell} cell
- * @param {number} width
- */
-function node(step, { column, row }, width) {
+/** @typedef {Step | {definition: Definition & {action: string, forEach?: string}}} GraphNode A step of a run, or of a workflow. */
+
+/** @param {Step} step */
+function stepOfRun(step) {
   const { name, after = [] } = step.definition;
   const ms = duration(step);
   const detail = step.adopted ? "earlier run" : itemProgress(step) || (ms !== undefined && span(ms));
   const title = [name, itemProgress(step), after.length > 0 && `after ${after.join(", ")}`].filter(Boolean).join("\n");
-  const element = h(`li.node.${stateClass(step)}`,
+  return h(`li.node.${stateClass(step)}`,
     h("a", { href: stepAddress(step), title, "data-name": "open" }, h("b", name), h("span", statePill(step), " ", h("span.faint", detail))));
+}
+
+/** @param {Definition & {action: string, forEach?: string}} definition */
+function stepOfWorkflow({ name, kind, action, after = [], when = "", forEach, mayFail }) {
+  const what = { action: `runs ${action}`, approval: "approval", wait: "waits for an action" }[kind];
+  const detail = [{ failure: "on failure", always: "always" }[when], forEach && "for each item", what, mayFail && "may fail"].filter(Boolean).join(", ") || "command";
+  const title = [name, detail, after.length > 0 && `after ${after.join(", ")}`].filter(Boolean).join("\n");
+  const href = (kind === "action" || kind === "command") && `/actions/${encodeURIComponent(action)}`;
+  return h("li.node.is-waiting", h("a", { href, title, "data-name": "open" }, h("b", name), h("span.why", detail)));
+}
+
+/**
+ * @param {GraphNode} step
+ * @param {Cell} cell
+ * @param {number} width
+ */
+function node(step, { column, row }, width) {
+  const element = "state" in step ? stepOfRun(step) : stepOfWorkflow(step.definition);
   Object.assign(element.style, { left: `${column * (width + COLUMN_GAP)}px`, top: `${row * ROW_HEIGHT}px`, width: `${width}px`, height: `${NODE_HEIGHT}px` });
   return element;
 }
 
 /**
  * Returns a width for all steps that fits the longest name.
- * @param {Step[]} steps
+ * @param {GraphNode[]} steps
  */
 function nodeWidth(steps) {
   const context = document.createElement("canvas").getContext("2d");
@@ -115,8 +131,8 @@ function nodeWidth(steps) {
 }
 
 /**
- * Creates the view for one run.
- * @returns {{element: HTMLElement, draw: (steps: Step[]) => void}}
+ * Creates the view for one run, or for one version of a workflow.
+ * @returns {{element: HTMLElement, draw: (steps: GraphNode[]) => void}}
  */
 export function graphView() {
   const edges = s("svg", { "aria-hidden": "true" });
@@ -136,7 +152,7 @@ export function graphView() {
     wantedZoom = factor ? () => zoom * factor : fitting;
     applyZoom();
   } }, label);
-  /** @param {Step[]} steps */
+  /** @param {GraphNode[]} steps */
   function layOut(steps) {
     const cells = arrange(steps.map((it) => it.definition));
     width = nodeWidth(steps);
@@ -150,9 +166,8 @@ export function graphView() {
   return {
     element: h("div", h("div.buttons.zoom", zoomButton("Zoom out", 1 / ZOOM_STEP), zoomButton("Zoom in", ZOOM_STEP), zoomButton("Fit")), area),
     draw(steps) {
-      // The graph of a run never changes.
       const cells = places ??= layOut(steps);
-      keyed(nodes, steps, (/** @type {Step} */ it) => it.definition.name, (/** @type {Step} */ it) => node(it, /** @type {Cell} */ (cells.get(it.definition.name)), width));
+      keyed(nodes, steps, (/** @type {GraphNode} */ it) => it.definition.name, (/** @type {GraphNode} */ it) => node(it, /** @type {Cell} */ (cells.get(it.definition.name)), width));
     },
   };
 }

@@ -2,7 +2,7 @@
 
 import { h, header, keyed, region } from "./dom.js";
 import { get } from "./api.js";
-import { SKIP_REASONS, clock, span } from "./format.js";
+import { SKIP_REASONS, clock, span, zoned } from "./format.js";
 import { duration, itemProgress, stateClass, stateName, stepAddress } from "./steps.js";
 
 /**
@@ -44,11 +44,12 @@ function cell({ id, label }, step) {
  * @param {Period} period
  * @param {boolean} isDaily
  * @param {boolean} showsName
+ * @param {string} [zone] The zone of the only schedule.
  * @returns {Column}
  */
-function columnOf({ scheduledFor, scheduledDate, cronName, outcome, skipReason, since, run }, isDaily, showsName) {
+function columnOf({ scheduledFor, scheduledDate, cronName, outcome, skipReason, since, run }, isDaily, showsName, zone) {
   const id = run?.job.id;
-  const label = [since && "…", isDaily ? scheduledDate : clock(scheduledFor), showsName && cronName].filter(Boolean).join(" ");
+  const label = [since && "…", isDaily ? scheduledDate : zone ? zoned(scheduledFor, zone, false).textContent.slice(4) : clock(scheduledFor), showsName && cronName].filter(Boolean).join(" ");
   const state = outcome !== "unfinished" ? outcome : run?.job.status === "waiting" ? "waiting" : "running";
   const why = skipReason ? SKIP_REASONS[skipReason] ?? skipReason : "no run in recent history";
   return { key: id ?? `${scheduledFor} ${cronName}`, label, id, state, note: id ? "" : `${since ? ` since ${clock(since)}` : ""} (${why})` };
@@ -68,7 +69,7 @@ const stepRow = ({ name, cells }) => h("tr", h("th", { scope: "row" }, name), ce
 /**
  * Creates the grid, which stays hidden while it has no columns.
  * @param {() => void} refresh Reloads the whole page's data.
- * @returns {{element: HTMLElement, load: (filter: {action: string, cron?: string}) => Promise<void>}}
+ * @returns {{element: HTMLElement, load: (filter: {action: string, cron?: string, zone?: string}) => Promise<void>}}
  */
 export function gridView(refresh) {
   let limit = RUNS_DEFAULT;
@@ -79,8 +80,8 @@ export function gridView(refresh) {
   const element = h("section.card", { id: "runs", "aria-labelledby": "runs-title", hidden: true },
     h("div.tools", h("h2", { id: "runs-title" }, "Steps by day"), h("span.faint", "oldest first"), h("span.push"), more), area);
 
-  /** @param {{action: string, cron?: string}} filter */
-  async function load(filter) {
+  /** @param {{action: string, cron?: string, zone?: string}} filter */
+  async function load({ zone, ...filter }) {
     /** @type {{periods?: Period[]}} */
     const { periods = [] } = await get("/runs", { ...filter, limit, byPeriod: true });
     const steps = periods.map(({ run }) => new Map(run?.steps.map((it) => [it.definition.name, it])));
@@ -90,7 +91,7 @@ export function gridView(refresh) {
     element.hidden = periods.length === 0;
     more.hidden = periods.length < limit || limit === RUNS_MAX;
     const isDaily = new Set(periods.map((it) => it.scheduledDate + it.cronName)).size === periods.length;
-    const columns = periods.map((it) => columnOf(it, isDaily, !filter.cron));
+    const columns = periods.map((it) => columnOf(it, isDaily, !filter.cron, zone));
     keyed(head, [...columns, { key: "", label: "Step" }].reverse(), (/** @type {Column} */ it) => it.key, heading);
     // A row is redrawn when its data changes, so it gets only the fields that its cells show.
     const all = names.map((name) => ({ name, cells: columns.map(({ id, label }, at) => ({ column: { id, label }, step: steps[at].get(name) })).reverse() }));

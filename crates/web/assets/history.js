@@ -21,6 +21,7 @@ import { MEASURES, percentile, periodLines, runPoints } from "./series.js";
  * @property {Period} [daysTotal]
  * @property {Percentiles} [usualDurationMs]
  * @property {Revision[]} revisions Newest first.
+ * @property {number} unresolved
  *
  * @typedef {"runs" | "hours" | "days"} Range
  */
@@ -76,14 +77,16 @@ function trend(durations) {
 /**
  * @param {Period} total
  * @param {number[]} durations The values for the trend, oldest first.
+ * @param {number} unresolved Work that is not done, although it may be older than these runs or count as canceled.
  */
-function keyFigures({ start, runs, failures, canceled, cpuSeconds, durationMs, waitMs, peakMemoryBytes }, durations) {
+function keyFigures({ start, runs, failures, canceled, cpuSeconds, durationMs, waitMs, peakMemoryBytes }, durations, unresolved) {
   const decided = runs - canceled;
   // Rounded down, so that a single failure never shows as 100%.
   const rate = decided ? `${Math.floor(((decided - failures) / decided) * 1000) / 10}%` : undefined;
   return [
     figure("Runs", number(runs), `since ${clock(start).slice(0, -3)}`),
-    figure("Succeeded", rate, `${number(failures)} failed${canceled ? `, ${number(canceled)} canceled` : ""}`),
+    unresolved > failures ? figure("Succeeded", `${number(decided - failures)} of ${number(runs)}`, `${number(unresolved)} unresolved`, "warn")
+      : figure("Succeeded", rate, `${number(failures)} failed${canceled ? `, ${number(canceled)} canceled` : ""}`),
     figure("Median duration", durationMs && span(durationMs.median), durationMs && `p95 ${span(durationMs.p95)}`),
     trend(durations),
     figure("Median wait", waitMs && span(waitMs.median), waitMs && `p95 ${span(waitMs.p95)}`),
@@ -94,11 +97,11 @@ function keyFigures({ start, runs, failures, canceled, cpuSeconds, durationMs, w
 /**
  * Creates the card, which stays hidden until a job has finished.
  * @param {string} action
- * @returns {{element: HTMLElement, load: (path: string) => Promise<Run[]>}} `load` returns the recent runs.
+ * @returns {{element: HTMLElement, load: (path: string, unresolved?: number) => Promise<Run[]>}} `load` returns the recent runs.
  */
 export function historyView(action) {
   /** @type {Stats} */
-  let stats = { runs: [], hours: [], days: [], revisions: [] };
+  let stats = { runs: [], hours: [], days: [], revisions: [], unresolved: 0 };
   /** @type {Range} */
   let range = "runs";
   let measure = MEASURES[0];
@@ -127,7 +130,7 @@ export function historyView(action) {
     fill(edits, revisionNotes(stats.revisions));
     const total = range === "runs" ? totalOf(oldestFirst()) : stats[`${range}Total`];
     const durations = range === "runs" ? oldestFirst().flatMap((it) => (it.status === "done" ? it.durationMs ?? [] : [])) : stats[range].flatMap((it) => it.durationMs?.median ?? []);
-    fill(figures, total && keyFigures(total, durations));
+    fill(figures, total && keyFigures(total, durations, stats.unresolved));
     if (!total) return void fill(key, `No job finished in the last ${range === "hours" ? "48 hours" : "90 days"}.`);
     const line = usual();
     /** @type {[string, string][]} */
@@ -136,9 +139,9 @@ export function historyView(action) {
   }
 
   /** @param {string} path */
-  async function load(path) {
+  async function load(path, unresolved = 0) {
     const [runs, { revisions }] = await Promise.all([get(path), get("/revisions", { action })]);
-    const fresh = { ...runs, revisions, at: undefined };
+    const fresh = { ...runs, revisions, unresolved, at: undefined };
     if (JSON.stringify(fresh) !== JSON.stringify(stats)) {
       stats = fresh;
       draw();

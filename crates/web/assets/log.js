@@ -253,7 +253,7 @@ export function logView(id, current, ended) {
 
   function lineOf(line, previous) {
     const isFirst = line.attempt > (previous?.attempt ?? (view.first ? Infinity : 1));
-    return h(`div.line${line.source === "stdout" ? "" : `.${line.source}`}`, { "data-n": `${line.lineNum} ${SOURCES[line.source] ?? ""}`, "data-attempt": isFirst && line.attempt },
+    return h(`div.line${line.source === "stdout" ? "" : `.${line.source}`}`, { "data-n": `${line.lineNum + 1} ${SOURCES[line.source] ?? ""}`, "data-attempt": isFirst && line.attempt },
       times.checked && lineTime(line), lineText(line, search.value.toLowerCase()));
   }
 
@@ -280,19 +280,21 @@ export function logView(id, current, ended) {
     view.hits = [];
     if (words) view.shown.forEach((line, at) => { if (searched(line).includes(words)) view.hits.push(at); });
     for (const block of view.blocks) if (block.isDrawn) { block.replaceChildren(); draw(block); }
+    view.hit = view.hits.findIndex((at) => view.shown[at] === view.current);
     if (isQuiet !== true) { view.hit = -1; if (view.hits.length) step(1); }
     tellFound();
   }
 
   function tellFound() {
-    fill(found, search.value && (view.hits.length ? `${Math.max(0, view.hit) + 1} of ${number(view.hits.length)}` : "no matches"), search.value && !isWhole() && " in the loaded lines");
+    fill(found, search.value && (view.hit >= 0 ? `${number(view.hit + 1)} of ${number(view.hits.length)}` : view.hits.length ? counted(view.hits.length, "match", "matches") : "no matches"), search.value && !isWhole() && " in the loaded lines");
   }
 
   function step(way) {
     if (!view.hits.length) return;
     setFollowing(false);
-    view.hit = (view.hit + way + view.hits.length) % view.hits.length;
+    view.hit = (Math.max(view.hit, way < 0 ? 0 : -1) + way + view.hits.length) % view.hits.length;
     const at = view.hits[view.hit];
+    view.current = view.shown[at];
     const block = view.blocks[Math.floor(at / BLOCK)];
     render(block);
     const line = block.children[at % BLOCK];
@@ -312,7 +314,9 @@ export function logView(id, current, ended) {
     later.hidden = view.isAtEnd;
     fill(later, "Later lines");
     const state = view.isOver ? "" : view.source ? (view.isFollowing ? ", following" : ", new lines appear below") : "";
-    fill(said, instead ?? `${counted(view.shown.length, "line")}${state}`);
+    const total = Math.max(view.next, current().lineCount);
+    const part = view.first > 0 || !view.isAtEnd ? `lines ${number(view.first + 1)} to ${number(view.next)} of ${number(total)}` : counted(view.next, "line");
+    fill(said, instead ?? `${which.value && `${number(view.shown.length)} from ${which.value} in `}${part}${state}`);
   }
 
   async function download() {

@@ -71,7 +71,7 @@ export function onSubmit(form, work) {
 }
 
 /**
- * Lets Enter confirm a dialog from any of its fields, and puts the focus where that works.
+ * Lets Enter confirm a dialog from any of its fields but a list, and puts the focus into it.
  * @param {HTMLDialogElement} box An open dialog.
  */
 export function confirmOnEnter(box) {
@@ -82,7 +82,11 @@ export function confirmOnEnter(box) {
     const hasOwnUse = event.target instanceof Element && event.target.matches("button, a, summary, textarea, form input");
     if (event.key !== "Enter" || event.isComposing || hasOwnUse) return;
     event.preventDefault();
-    button()?.click();
+    if (!(event.target instanceof HTMLSelectElement)) return button()?.click();
+    // A choice in a list can bring fields that the user has not seen yet.
+    const controls = /** @type {HTMLElement[]} */ ([...box.querySelectorAll("input, select, textarea, button, summary")]).filter((it) => it.checkVisibility() && !it.matches(":disabled"));
+    controls[controls.indexOf(event.target) + 1]?.focus();
+    settle();
   });
   (find("[autofocus]") ?? find("input:not([type=hidden]), select") ?? button())?.focus();
 }

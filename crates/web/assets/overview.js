@@ -14,6 +14,9 @@ import { follow } from "./watch.js";
  */
 
 const ROWS_AT_FIRST = 10;
+const DELAYED_SHOWN = 3;
+// The cluster counts no further.
+const DELAYED_MAX = 10000;
 const REFRESH_MS = 60000;
 // The pause after a load, and the same as a multiple of its duration, which spares a cluster with many actions.
 const PAUSE_MIN_MS = 2000;
@@ -27,7 +30,7 @@ const link = ({ action, jobID }) => h("a", { href: jobID ? `/jobs/${jobID}#outpu
  * @param {Failures} it
  */
 const failureRow = (it) => h("li",
-  h("div", link(it), h("span.why", h("a", { href: `/jobs${query({ action: it.action, status: "error,worker_dead,worker_shutdown" })}` }, `${number(it.failures)} of ${counted(it.runs, "run")} failed`),
+  h("div", link(it), h("span.why", h("a", { href: `/jobs${query({ action: it.action, status: "error,worker_dead,worker_shutdown", tries: true })}` }, `${number(it.failures)} of ${counted(it.runs, "run")} failed`),
     it.jobID ? ", last at " : ", last in the hour from ", time(it.failedAt)), it.jobID && !it.unresolved && errorLine(it.jobID)),
   it.recovered && !it.unresolved ? h("span.pill.good", "recovered") : h("span.pill.bad", it.unresolved ? `${number(it.unresolved)} unresolved` : "failed"));
 
@@ -61,22 +64,37 @@ function shortList(title, row) {
 /** @type {(name: string, count: number, kind?: string) => HTMLElement} */
 const figure = (name, count, kind = "plain") => h("dl", { "data-name": name }, h("dt", name), h(`dd.${count ? kind : "faint"}`, number(count)));
 
+/**
+ * Shows the next jobs that were submitted for later.
+ * @type {(element: HTMLElement, count: number) => Promise<void>}
+ */
+async function loadDelayed(element, count) {
+  /** @type {import("./jobtypes.js").Job[]} */
+  const jobs = count ? (await get("/jobs", { status: "waiting", due: false, withoutNotifications: true, order: "oldest", limit: Math.min(count, DELAYED_SHOWN) })).jobs : [];
+  fill(element, jobs.length > 0 && [h("h3", "Delayed jobs"), h("ul.day-list", { "aria-label": "Delayed jobs" },
+    jobs.map((it) => h("li", h("a", { href: `/jobs/${it.id}` }, h("b", it.action)), h("span.num", time(it.scheduledAt))))),
+  count > jobs.length && h("p", h("a", { href: "/jobs?status=waiting&due=false" }, "All later jobs"))]);
+}
+
 /** Creates the two cards, and keeps them current. */
 export function overview() {
   const [since, past, future] = [h("span.faint"), h("div.figures"), h("div.figures")];
+  const delayed = h("div");
   const [failed, slowest, upcoming] = [shortList("Failures", failureRow), shortList("Slowest", slowRow), shortList("Next runs", upcomingRow)];
   /** @type {(title: string, note: unknown, ...content: unknown[]) => HTMLElement} */
   const card = (title, note, ...content) => h("section.card", { "aria-label": title }, h("div.card-head", h("h2", title), note), content);
   const element = h("div.halves.days", { hidden: true },
-    card("Last 24 hours", since, past, failed.element, slowest.element), card("Next 24 hours", "", future, upcoming.element));
+    card("Last 24 hours", since, past, failed.element, slowest.element), card("Next 24 hours", "", future, upcoming.element, delayed));
   let lastMs = 0;
-  follow(["ended jobs", "crons"], async () => {
+  follow(["jobs", "crons"], async () => {
     const began = performance.now();
     const day = await get("/overview");
     element.hidden = false;
     fill(since, "since ", time(day.since));
     fill(past, figure("Runs", day.runs), figure("Succeeded", day.runs - day.failures - day.canceled, "better"), figure("Failed", day.failures, "problem"), figure("Canceled", day.canceled));
-    fill(future, figure("Runs", day.upcomingTicks), figure("Schedules", day.upcomingCrons));
+    fill(future, figure("Runs", day.upcomingTicks + day.upcomingJobs), figure("Of schedules", day.upcomingTicks), figure("Delayed jobs", day.upcomingJobs));
+    if (day.upcomingJobs >= DELAYED_MAX) for (const it of future.querySelectorAll("dl:nth-child(odd) dd")) it.append("+");
+    await loadDelayed(delayed, day.upcomingJobs);
     failed.draw(day.failed, day.failedActions);
     slowest.draw(day.slowest, day.slowest.length);
     upcoming.draw(day.upcoming, day.upcomingCrons);

@@ -5,33 +5,54 @@ import { get, may, post, query } from "./api.js";
 import { emptyIn, unresolvedJobs } from "./backlog.js";
 import { counted, number, time } from "./format.js";
 import { held, showContinuingSteps } from "./maintenance.js";
+import { changeMatching } from "./matching.js";
 import { ago } from "./time.js";
 import { LOOK_MS, follow } from "./watch.js";
 
 /** @import { Queue } from "./backlog.js" */
 
 const ROWS_MAX = 200;
-const COLUMNS = ["Action", "Waiting", "Running", "Failed", "Scheduled", "Oldest", "In / min", "Out / min", "Empty in", "Limited by"];
+const COLUMNS = ["Action", "Waiting", "Running", "Failed", "Later", "Oldest", "In / min", "Out / min", "Empty in", "Limited by"];
 
 const rows = h("tbody");
 const summary = h("p.faint");
 const rest = h("p.faint");
-const search = h("input", { type: "search", name: "text", value: new URLSearchParams(location.search).get("text") ?? "", autocomplete: "off", "data-search": "", oninput: draw });
+const search = h("input", { type: "search", name: "text", value: new URLSearchParams(location.search).get("text") ?? "", autocomplete: "off", "data-search": "",
+  "aria-label": "Search queues", placeholder: "Part of an action's name", oninput: draw });
+const table = region("div.scroll", "Queues", h("table.queues", h("thead", h("tr", COLUMNS.map(header), header(h("span.aside", "Operations")))), rows));
+const idleButton = h("button", { type: "button", hidden: true, onclick: () => { showsIdle = !showsIdle; draw(); } });
 /** @type {Queue[]} */
 let queues = [];
+let showsIdle = false;
 
-fill(document.getElementById("main"), h("div.title", h("h1", "Queues"), summary),
-  h("form.filters", { role: "search", "aria-label": "Filter the queues", action: "/queues" }, h("label.field", h("span", "Action"), search)),
-  region("div.scroll", "Queues", h("table.queues", h("thead", h("tr", COLUMNS.map(header), header(h("span.aside", "Operations")))), rows)), rest);
+table.hidden = true;
+fill(document.getElementById("main"), h("div.title", h("h1", "Queues"), summary), h("div.search", search), h("div.stack", table, rest, h("div", idleButton)));
+
+/**
+ * Orders the queues by urgency. Only backlogs go by their size, and in powers of two, so that rows seldom trade places.
+ * @param {Queue} it
+ */
+function rank(it) {
+  if (it.due > 0) return -1 - Math.floor(Math.log2(it.due));
+  return [it.paused || it.maintenance, it.unresolved, it.running || it.completionsPerMinute, it.scheduled, true].findIndex(Boolean);
+}
+
+/** @param {Queue} it */
+const isIdle = (it) => !(it.due || it.paused || it.maintenance || it.unresolved || it.running || it.completionsPerMinute || it.scheduled);
 
 function draw() {
-  // Sorting by the counts themselves would move a row from under the pointer.
-  const rank = (/** @type {Queue} */ it) => (it.due || it.unresolved || it.paused || it.maintenance || it.running || it.completionsPerMinute ? 0 : 1);
-  const matching = queues.filter((it) => it.action.toLowerCase().includes(search.value.trim().toLowerCase())).sort((a, b) => rank(a) - rank(b));
+  const text = search.value.trim().toLowerCase();
+  const matching = queues.filter((it) => it.action.toLowerCase().includes(text)).sort((a, b) => rank(a) - rank(b));
+  const shown = text || showsIdle ? matching : matching.filter((it) => !isIdle(it));
   const sum = (/** @type {"due" | "running" | "unresolved"} */ name) => number(matching.reduce((all, it) => all + it[name], 0));
   fill(summary, `${sum("due")} waiting, ${sum("running")} running, ${sum("unresolved")} failed and unresolved`);
-  keyed(rows, matching.slice(0, ROWS_MAX), (/** @type {Queue} */ it) => it.action, row);
-  fill(rest, matching.length === 0 && "No queue matches.", matching.length > ROWS_MAX && `Not shown: ${counted(matching.length - ROWS_MAX, "queue")}.`);
+  keyed(rows, shown.slice(0, ROWS_MAX), (/** @type {Queue} */ it) => it.action, row);
+  table.hidden = shown.length === 0;
+  rest.hidden = shown.length > 0 && shown.length <= ROWS_MAX;
+  fill(rest, shown.length ? `Not shown: ${counted(shown.length - ROWS_MAX, "queue")}.` : text ? "No queue matches." : "All queues are idle: no job is waiting or running.");
+  const idle = matching.filter(isIdle).length;
+  idleButton.hidden = Boolean(text) || idle === 0;
+  fill(idleButton, `${showsIdle ? "Hide" : "Show"} ${counted(idle, "idle queue")}`);
 }
 
 /** @param {Queue} queue */
@@ -40,18 +61,26 @@ function row(queue) {
   /** @type {(name: string, count: number, href: string) => unknown} */
   const jobs = (name, count, href) => count > 0 && h("a", { href, "data-name": name }, number(count));
   const figures = [
-    jobs("waiting", queue.due, `/jobs${query({ action, status: "waiting", due: true })}`),
+    jobs("waiting", queue.due, `/jobs${query({ action, status: "waiting" })}`),
     jobs("running", queue.running, `/jobs${query({ action, status: "running,cancel_request" })}`),
     jobs("failed", queue.unresolved, unresolvedJobs(queue)),
-    queue.scheduled && number(queue.scheduled),
+    jobs("later", queue.scheduled, `/jobs${query({ action, status: "waiting", due: false })}`),
     queue.oldestDue && ago(queue.oldestDue),
     queue.arrivalsPerMinute && number(queue.arrivalsPerMinute),
     queue.completionsPerMinute && number(queue.completionsPerMinute),
     queue.due && emptyIn(queue),
   ];
-  return h("tr", h("td", h("a", { href: `/actions/${encodeURIComponent(action)}`, "data-name": "open" }, h("b", action))),
+  return h(queue.due ? "tr.backlog" : "tr", h("td", h("a", { href: `/actions/${encodeURIComponent(action)}`, "data-name": "open" }, h("b", action))),
     figures.map((it, place) => (it ? h("td.num", { "data-label": COLUMNS[place + 1] }, it) : h("td.num.faint.wide-only", "–"))),
-    h("td", limit(queue)), h("td.acts", pauseButton(queue)));
+    h("td", limit(queue)), h("td.acts", cancelButton(queue), pauseButton(queue)));
+}
+
+/** @param {Queue} queue */
+function cancelButton(queue) {
+  const { action } = queue;
+  const title = `Cancel waiting jobs of ${action}`;
+  return queue.due > 0 && may("BulkJobs", queue) && act("Cancel waiting", { kind: "small.danger", "aria-label": title, "data-name": "cancel" },
+    () => changeMatching({ action, status: "waiting", due: true }, { title, only: "cancel" }));
 }
 
 /** @param {Queue} queue */

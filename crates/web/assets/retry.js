@@ -3,6 +3,7 @@
 import { act, h, toast } from "./dom.js";
 import { may, post } from "./api.js";
 import { counted } from "./format.js";
+import { plain } from "./messages.js";
 
 /**
  * @typedef {{id: string, action: string, status: string, lastUpdated: string, finishedAt?: string, cause?: string,
@@ -77,4 +78,4 @@ function addSkipped(sums, more = {}) {
 }
 
 /** @param {Totals["skipped"]} skipped */
-export const skipReasons = (skipped) => Object.entries(skipped).map(([reason, count]) => h("span.why", `Skipped ${counted(count, "job")}: ${reason}.`));
+export const skipReasons = (skipped) => Object.entries(skipped).map(([reason, count]) => h("span.why", `Skipped ${counted(count, "job")}: ${plain(reason)}.`));

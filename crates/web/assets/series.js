@@ -145,7 +145,7 @@ export function periodLines({ periods, length, action, measure, revisions, width
     };
     const tip = [length === DAY ? `${dayName(new Date(start))} (UTC)` : clock(period.start).slice(0, -3), `${counted(period.runs, "run")}, ${period.failures} failed`,
       value && `${measure.middle ?? "median"}: ${measure.format(value.median)}`, value?.p95 !== undefined && `95th percentile: ${measure.format(value.p95)}`];
-    return mark("period", `/jobs${query({ action, since: fieldValue(start), until: fieldValue(start + length) })}`, tip,
+    return mark("period", `/jobs${query({ action, since: fieldValue(start), until: fieldValue(start + length), tries: true })}`, tip,
       s("rect.target", { x: x(start), y: TOP, width: slot, height: base - TOP }), bar("ok", period.runs), bar("stopped", period.failures + period.canceled), bar("failed", period.failures),
       value && s("circle.symbol", { cx: x(start) + slot / 2, cy: y(value.median), r: slot < 8 ? 2 : 3 }));
   });

@@ -4,7 +4,7 @@ import { act, dialog, fill, h, keyed } from "./dom.js";
 import { declare, declareAsShown, get } from "./api.js";
 import { differences, outdated } from "./diff.js";
 import { revisionNote } from "./revisions.js";
-import { follow } from "./watch.js";
+import { LOOK_MS, follow } from "./watch.js";
 
 /** @import { Revision } from "./revisions.js" */
 
@@ -22,21 +22,6 @@ export async function preview(change, isAgain = false) {
     h("div.buttons", planned.changed && act(verb, { kind: "danger" }, apply), h("button", { type: "button", onclick: () => box.close() }, "Go back"))));
   // A second Enter must not agree to what nobody has read.
   if (isAgain) box.querySelector("button.quiet").focus();
-}
-
-/**
- * Returns the lines that differ between two texts of a set.
- * @type {(before: string, after: string) => unknown}
- */
-export function changedLines(before, after) {
-  const [old, now] = [before, after].map((text) => text.split("\n"));
-  /** @type {(sign: string, some: string[], others: string[]) => string[]} */
-  const signed = (sign, some, others) => {
-    const left = new Map();
-    for (const line of others) left.set(line, (left.get(line) ?? 0) + 1);
-    return some.filter((line) => line && left.set(line, (left.get(line) ?? 0) - 1).get(line) < 0).map((line) => `${sign} ${line}`);
-  };
-  return differences([["Their change", ...signed("-", old, now), ...signed("+", now, old)].join("\n")]);
 }
 
 /**
@@ -66,8 +51,10 @@ export function revisionList(set, done) {
   follow(["crons"], async () => {
     /** @type {Revision[]} */
     const all = (await get("/revisions", { set })).revisions;
+    const isFirst = element.hidden;
     element.hidden = all.length === 0;
     keyed(list, all.map((it, place) => ({ ...it, isLatest: place === 0 })), (/** @type {Revision} */ it) => it.number, row);
-  });
+    if (isFirst && location.hash === "#revisions") element.scrollIntoView();
+  }, LOOK_MS);
   return element;
 }

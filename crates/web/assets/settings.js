@@ -2,11 +2,12 @@
 
 import { act, confirm, dialog, fill, h, header, keyed, region, toast } from "./dom.js";
 import { get, may, post, remove } from "./api.js";
-import { tell, whole } from "./form.js";
 import { number, roles, short, time } from "./format.js";
+import { operationName } from "./messages.js";
 import { onSubmit } from "./once.js";
+import { drawRetention } from "./retention.js";
 import { ago } from "./time.js";
-import { follow } from "./watch.js";
+import { LOOK_MS, follow } from "./watch.js";
 import { parseField } from "./zone.js";
 
 const AUDIT_ROWS = 50;
@@ -17,37 +18,12 @@ const tokens = h("section", { "aria-labelledby": "tokens-title", hidden: true })
 const audit = h("section", { "aria-labelledby": "audit-title" });
 
 fill(main, h("div.title", h("h1", "Settings")), h("div.stack", retention, may("ListTokens") && tokens, may("ListAudit") && audit));
-loadRetention().catch(problem);
-if (may("ListTokens")) follow(["workers"], loadTokens);
+drawRetention(retention).catch(problem);
+if (may("ListTokens")) follow(["workers"], loadTokens, LOOK_MS);
 if (may("ListAudit")) drawAudit();
 
 function problem(error) {
   toast(error.message, "bad");
-}
-
-async function loadRetention() {
-  const settings = await get("/meta/settings");
-  const enabled = h("input", { type: "checkbox", name: "enabled", checked: settings.jobHistoryCompactionEnabled });
-  const keep = h("input", { name: "keep", type: "number", min: 0, value: settings.jobHistoryToKeep || "", placeholder: "no limit" });
-  const age = h("input", { name: "age", value: settings.jobHistoryMaxAge, placeholder: "no limit, or e.g. 720h", autocomplete: "off" });
-  const note = h("p", { role: "alert" });
-  const canChange = may("ChangeSettings");
-  const form = h("form.submit.narrow", h("label.check", enabled, " Remove old jobs and their output"),
-    h("label.field", h("span", "Maximum number of jobs"), keep), h("label.field", h("span", "Maximum age"), age), note,
-    canChange ? h("div.buttons", h("button.primary", "Save")) : h("p.faint", "Only administrators of the cluster can change this."));
-  for (const input of [enabled, keep, age]) input.disabled = !canChange;
-  onSubmit(form, async () => {
-    try {
-      await post("/meta/settings", { jobHistoryCompactionEnabled: enabled.checked, jobHistoryToKeep: whole(keep) ?? 0, jobHistoryMaxAge: age.value.trim() });
-      fill(note, "Saved. This takes effect on the next run of onlinegc_joblogs.");
-      note.className = "faint";
-    } catch (error) {
-      note.className = "problem";
-      tell(form, note, error);
-    }
-  });
-  fill(retention, h("h2", { id: "retention-title" }, "Job history"), form);
-  retention.hidden = false;
 }
 
 async function loadTokens() {
@@ -73,7 +49,7 @@ function give() {
   const note = h("p.problem", { role: "alert", hidden: true });
   const form = h("form.submit",
     h("label.field", h("span", "User"), h("input", { name: "user", required: true, autocomplete: "off", maxlength: 128 })),
-    h("label.field", h("span", "Role"), h("select", { name: "role" }, [["viewer", "viewer: read access, except to tokens and the audit log"], ["operator", "operator: also manages jobs, crons and workers"], ["admin", "admin: full access"]].map(([it, text]) => h("option", { value: it }, text)))),
+    h("label.field", h("span", "Role"), h("select", { name: "role" }, [["viewer", "viewer: read access, except to tokens and the audit log"], ["operator", "operator: also manages jobs, schedules and workers"], ["admin", "admin: full access"]].map(([it, text]) => h("option", { value: it }, text)))),
     h("label.field", h("span", "Team (empty: the whole cluster)"), h("input", { name: "team", autocomplete: "off", spellcheck: "false" })),
     h("label.field", h("span", "Expires in (empty: never)"), h("input", { name: "expiresIn", placeholder: "720h", autocomplete: "off" })),
     h("label.field", h("span", "Description"), h("input", { name: "description", autocomplete: "off" })),
@@ -102,24 +78,30 @@ function drawAudit() {
     h("label.field", h("span", "User"), h("input", { name: "user", value: history.state?.user, autocomplete: "off", "data-search": "" })),
     h("label.field", h("span", "Since"), h("input", { name: "since", value: history.state?.since, type: "datetime-local", step: 1 })),
     h("button", "Search"));
-  form.addEventListener("submit", (event) => { event.preventDefault(); start = 0; load().catch(problem); });
+  form.addEventListener("submit", (event) => { event.preventDefault(); start = 0; asked = read(); load().catch(problem); });
+  const read = () => ({ user: form.elements.user.value.trim(), since: form.elements.since.value });
+  let asked = read();
   fill(audit, h("h2.apart", { id: "audit-title" }, "Audit log"), form,
-    region("div.scroll", "Audit log", h("table",
-      h("thead", h("tr", ["Time", "User", "Operation", "Object", "Result", "From", "Request"].map(header))), rows)),
+    region("div.scroll", "Audit log", h("table.audit",
+      h("thead", h("tr", ["Time", "User", "Operation", "Result", "Object", "From", "Request"].map(header))), rows)),
     h("div.under", none, pages));
   async function load() {
-    const since = form.elements.since.value;
-    history.replaceState({ start, since, user: form.elements.user.value }, "");
-    const { records } = await get("/audit", { start, limit: AUDIT_ROWS + 1, user: form.elements.user.value.trim(), since: since && parseField(since).toISOString() });
+    const wanted = asked;
+    const { user, since } = wanted;
+    history.replaceState({ start, since, user }, "");
+    const { records } = await get("/audit", { start, limit: AUDIT_ROWS + 1, user, since: since && parseField(since).toISOString() });
+    if (wanted !== asked) return;
     keyed(rows, records.slice(0, AUDIT_ROWS), (it) => it.index, (it) => h("tr",
-      h("td.num", time(it.at)), h("td", it.user || h("span.faint", "anonymous")), h("td", it.operation),
-      h("td", /Job/.test(it.operation) && /^[0-9a-f-]{36}$/.test(it.object) ? h("a", { href: `/jobs/${it.object}` }, h("code", short(it.object))) : h("code", it.object)),
-      h("td", it.result === "OK" ? h("span.pill.good", "OK") : h("span.pill.bad", it.result)), h("td", h("code", it.remote)), h("td", h("code", it.requestID))));
+      h("td.num", time(it.at)), h("td", it.user || h("span.faint", "anonymous")), h("td", operationName(it.operation)),
+      h("td", it.result === "OK" ? h("span.pill.good", "OK") : h("span.pill.bad", it.result.toLowerCase().replaceAll("_", " "))),
+      h("td.object", /Job/.test(it.operation) && /^[0-9a-f-]{36}$/.test(it.object) ? h("a", { href: `/jobs/${it.object}` }, h("code", short(it.object))) : h("code", it.object)),
+      h("td", h("code", it.remote)), h("td", h("code", it.requestID))));
     const turn = (to) => { start = to; load().catch(problem); };
     fill(none, records.length === 0 && "No record matches.");
     fill(pages, start > 0 && h("span.faint", `from record ${number(start + 1)}`),
       h("button", { type: "button", disabled: start === 0, onclick: () => turn(Math.max(0, start - AUDIT_ROWS)) }, "Newer"),
       h("button", { type: "button", disabled: records.length <= AUDIT_ROWS, onclick: () => turn(start + AUDIT_ROWS) }, "Older"));
   }
-  load().catch(problem);
+  // New records would shift the later pages.
+  follow(["queues"], () => (start === 0 || !rows.firstChild) && load(), LOOK_MS);
 }

@@ -3,8 +3,11 @@
 import { act, confirm, h, toast } from "./dom.js";
 import { may, query } from "./api.js";
 import { counted, number, time } from "./format.js";
-import { applyToAll, countAll, skipReasons } from "./retry.js";
+import { outcomeOf } from "./matching.js";
+import { plain } from "./messages.js";
+import { applyToAll, countAll } from "./retry.js";
 import { ago } from "./time.js";
+import { errorLines, loadGroup } from "./variants.js";
 
 /**
  * @typedef {{cause: string, errorLine: string, count: number, actions: Record<string, number>, actionCount: number,
@@ -15,8 +18,8 @@ import { ago } from "./time.js";
 
 const ACTIONS_NAMED = 4;
 const OPERATIONS = {
-  retry: { verb: "Retry", done: "Retried", kind: "primary", effect: "Each piece of work runs once, even if someone else retries it too. Workflow runs keep the steps that succeeded." },
-  dismiss: { verb: "Dismiss", done: "Dismissed", kind: "danger", effect: "This work will not be done. The jobs stay in history." },
+  retry: { verb: "Retry", done: "retried", kind: "primary", effect: "Each piece of work runs once, even if someone else retries it too. Workflow runs keep the steps that succeeded." },
+  dismiss: { verb: "Dismiss", done: "dismissed", kind: "danger", effect: "This work will not be done. The jobs stay in history." },
 };
 
 /**
@@ -60,22 +63,20 @@ export function groupRow(group, refresh) {
     h("div", h("a.plain", { href: jobs, "data-name": "open" }, title),
       h("span.why", named, group.actionCount > named.length && ` and ${number(group.actionCount - named.length)} more`,
         ", since ", time(group.since), ago(group.since, { before: " (", after: ")" })),
-      errorLine(group)),
-    h("div.buttons", { role: "group", "aria-label": `${title}: ${group.errorLine}` },
+      errorLines(group)),
+    h("div.buttons", { role: "group", "aria-label": `${title}: ${plain(group.errorLine)}` },
       h("a.button", { href: `/jobs/${group.jobID}#output`, "data-name": "job" }, "Output"), h("a.button", { href: jobs, "data-name": "jobs" }, "Jobs"),
       actions.some(([action]) => may("BulkJobs", { action })) && [button("retry"), button("dismiss")]));
 }
-
-/** @param {Group} group */
-const errorLine = (group) => h("span.error-line", h("code", group.errorLine));
 
 /** @type {(operation: keyof typeof OPERATIONS, group: Group) => Promise<void>} */
 async function applyToGroup(operation, group) {
   const { verb, done, kind, effect } = OPERATIONS[operation];
   const request = { operation, filter: { cause: group.cause, unresolved: true } };
-  const { matched, selection } = await countAll(request);
+  const { matched, skipped, selection } = await countAll(request);
+  const errors = errorLines(await loadGroup(group.cause) ?? group);
   const label = `${verb} ${counted(matched, "job")}`;
-  if (!await confirm(`${label}?`, [errorLine(group), h("p", effect)], label, kind)) return;
-  const { changed, skipped } = await applyToAll({ ...request, selection }, (part) => toast(`${done} ${number(part.changed)} so far. Keep this page open.`));
-  toast([`${done} ${counted(changed, "job")}.`, skipReasons(skipped)]);
+  if (!await confirm(`${label}?`, [errors, h("p", effect)], label, kind)) return;
+  const totals = await applyToAll({ ...request, selection }, (part) => toast(`${number(part.changed)} ${done} so far. Keep this page open.`));
+  toast(outcomeOf(done, matched, totals, skipped));
 }

@@ -2,7 +2,9 @@
 
 import { act, confirm, dialog, fill, h, keyed, toast } from "./dom.js";
 import { get, may, me, post, query } from "./api.js";
-import { counted, number, parameters, parseAmounts, short, time } from "./format.js";
+import { editCapacity } from "./capacity.js";
+import { counted, number, parameters, short, time } from "./format.js";
+import { plain } from "./messages.js";
 import { exactName, named, namer } from "./names.js";
 import { onSubmit } from "./once.js";
 import { ago } from "./time.js";
@@ -83,7 +85,7 @@ function card(worker) {
       h(`span.pill.${{ live: "good", draining: "warn", dead: "bad", revoked: "bad", stopped: "calm" }[state]}`, state),
       h("span.push.faint", [worker.kind === "machine" ? "remote" : worker.kind, worker.version].filter(Boolean).join(" "))),
     h("p.labels", Object.entries(worker.labels ?? {}).map(label)),
-    worker.warnings?.map((it) => h("p.warn", it)),
+    worker.warnings?.map((it) => h("p.warn", plain(it))),
     h("p.faint", h("code", worker.id), ", epoch ", worker.epoch, ", ", !worker.epoch ? "joined but not started yet" : isLive ? ago(worker.heartbeatExpiration, { before: "lease expires in " }) : ["lease ended at ", time(worker.heartbeatExpiration)],
       worker.drainStopsAt && [", remaining jobs stop at ", time(worker.drainStopsAt)]),
     names.length > 0 && h("div.meters", names.map((name) => meter(name, worker.capacityInUse[name] ?? 0, worker.capacityMap[name] ?? 0))),
@@ -93,7 +95,7 @@ function card(worker) {
       : worker.running === 0 && h("p.faint", "No running jobs."),
     h("details", h("summary", worker.hasMoreDeclaredActions && "more than ", counted(actions.length, "action")), h("p.words", actions.join(", ") || "none")),
     h("div.buttons",
-      may("SetWorkerCapacity") && !worker.revoked && h("button.small", { type: "button", "data-name": "capacity", onclick: () => edit(worker) }, "Capacity"),
+      may("SetWorkerCapacity") && !worker.revoked && h("button.small", { type: "button", "data-name": "capacity", onclick: () => editCapacity(worker, worker.name, refresh) }, "Capacity"),
       may("DrainWorker") && !worker.draining && isLive && h("button.small", { type: "button", "data-name": "drain", onclick: () => drain(worker) }, "Drain"),
       may("ResumeWorker") && worker.draining && !worker.revoked && act("Resume", { kind: "small", "data-name": "resume" }, async () => { await post(`/workers/${worker.id}/resume`); refresh(); }),
       may("RevokeWorker") && worker.kind === "machine" && !worker.revoked && act("Revoke", { kind: "danger.small", "data-name": "revoke" }, () => revoke(worker))));
@@ -133,14 +135,6 @@ function form(title, fields, verb, work) {
       problem.hidden = false;
     }
   });
-}
-
-function edit(worker) {
-  const text = Object.entries(worker.capacityMap).map(([name, amount]) => `${name}=${amount}`).join(", ");
-  form(`Capacity of ${worker.name}`, [
-    h("label.field", h("span", "Capacity"), h("input", { name: "capacity", value: text, placeholder: "scan=1, memory=4", autocomplete: "off" })),
-    h("p.faint", "This overrides the worker's configuration, even after a restart. Running jobs keep the capacity they hold.")],
-  "Save", (data) => post(`/workers/${worker.id}/capacity`, { capacityMap: parseAmounts(data.get("capacity")) }));
 }
 
 function drain(worker) {

@@ -3,7 +3,7 @@
 /// A page of the web interface.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Page {
-    /// The items that need attention, and the last and next 24 hours.
+    /// The current activity, the items that need attention, and the last and next 24 hours.
     Attention,
     /// The job list.
     Jobs,
@@ -11,10 +11,14 @@ pub enum Page {
     Job,
     /// The queue of each action.
     Queues,
-    /// The cron list, or one cron.
+    /// The cron list.
     Crons,
+    /// One cron.
+    Cron,
     /// The action list, or one action.
     Actions,
+    /// The list of sets.
+    Sets,
     /// The editor for declarations.
     Declare,
     /// Notifiers and checks.
@@ -29,13 +33,15 @@ pub enum Page {
 
 impl Page {
     /// All pages, in navigation order.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 13] = [
         Self::Attention,
         Self::Jobs,
         Self::Job,
         Self::Queues,
         Self::Crons,
+        Self::Cron,
         Self::Actions,
+        Self::Sets,
         Self::Declare,
         Self::Alarms,
         Self::Workers,
@@ -51,7 +57,9 @@ impl Page {
             ("jobs", None) => Self::Jobs,
             ("jobs", Some(id)) if !id.is_empty() => Self::Job,
             ("queues", None) => Self::Queues,
-            ("crons", _) => Self::Crons,
+            ("crons", None | Some("")) => Self::Crons,
+            ("crons", Some(_)) => Self::Cron,
+            ("sets", None) => Self::Sets,
             ("actions", _) => Self::Actions,
             ("declare", None) => Self::Declare,
             ("alarms", None) => Self::Alarms,
@@ -68,7 +76,8 @@ impl Page {
         match self {
             Self::Attention => Some("/"),
             Self::Jobs => Some("/jobs"),
-            Self::Job | Self::Declare => None,
+            Self::Job | Self::Cron | Self::Declare => None,
+            Self::Sets => Some("/sets"),
             Self::Queues => Some("/queues"),
             Self::Crons => Some("/crons"),
             Self::Actions => Some("/actions"),
@@ -87,6 +96,8 @@ impl Page {
             Self::Job => "Job",
             Self::Queues => "Queues",
             Self::Crons => "Schedules",
+            Self::Cron => "Schedule",
+            Self::Sets => "Sets",
             Self::Actions => "Actions",
             Self::Declare => "Declarations",
             Self::Alarms => "Alarms",
@@ -100,12 +111,14 @@ impl Page {
     pub const fn module(self) -> &'static str {
         match self {
             Self::Attention => "attention.js",
-            Self::Jobs => "jobs.js",
-            Self::Job => "job.js",
+            Self::Jobs => "joblist.js",
+            Self::Job => "jobpage.js",
             Self::Queues => "queues.js",
             Self::Crons => "crons.js",
+            Self::Cron => "schedulepage.js",
+            Self::Sets => "setlist.js",
             Self::Actions => "actions.js",
-            Self::Declare => "declare.js",
+            Self::Declare => "setpage.js",
             Self::Alarms => "alarms.js",
             Self::Workers => "workers.js",
             Self::Cluster => "cluster.js",
@@ -120,8 +133,9 @@ impl Page {
             Self::Attention => Self::Attention,
             Self::Jobs | Self::Job => Self::Jobs,
             Self::Queues => Self::Queues,
-            Self::Crons => Self::Crons,
-            Self::Actions | Self::Declare => Self::Actions,
+            Self::Crons | Self::Cron => Self::Crons,
+            Self::Actions => Self::Actions,
+            Self::Sets | Self::Declare => Self::Sets,
             Self::Alarms => Self::Alarms,
             Self::Workers => Self::Workers,
             Self::Cluster => Self::Cluster,
@@ -144,7 +158,7 @@ mod tests {
             }
         }
         assert_eq!(Page::at("/jobs/0190"), Some(Page::Job));
-        assert_eq!(Page::at("/crons/backup"), Some(Page::Crons));
+        assert_eq!(Page::at("/crons/backup"), Some(Page::Cron));
         assert_eq!(Page::at("/actions/backup"), Some(Page::Actions));
         assert_eq!(Page::at("/declare"), Some(Page::Declare));
         for path in [

@@ -22,6 +22,7 @@ TEXTS = {
     "stopTimeout": "300ms",
     "jobHistoryMaxAge": "24h",
     "forgetWorkersAfter": "48h",
+    "ifVersion": "",
     "where": "os == linux",
     "role": "operator",
 }

@@ -198,7 +198,7 @@ fn filter(filter: Filter) -> v0::JobFilter {
         tag: filter.of_actions.tag.unwrap_or_default(),
         set: filter.of_actions.set.unwrap_or_default(),
         uses: filter.of_actions.uses.unwrap_or_default(),
-        without_notifications: false,
+        ..Default::default()
     }
 }
 

@@ -93,6 +93,7 @@ fn preview(args: Next) -> v0::PreviewScheduleRequest {
         starts: dates.starts.unwrap_or_default(),
         ends: dates.ends.unwrap_or_default(),
         every: dates.every.unwrap_or_default(),
+        jitter: String::new(),
     }
 }
 
@@ -100,6 +101,7 @@ fn put_request(args: Put) -> Result<v0::PutCronRequest, Usage> {
     let job = args.options.into_request()?;
     Ok(v0::PutCronRequest {
         encodings: None,
+        if_version: String::new(),
         is_missed_auto: false,
         is_overlap_auto: false,
         action: args.action,

@@ -22,7 +22,7 @@ pub(crate) async fn export(caller: &Caller, args: Export) -> anyhow::Result<Exit
     let text = caller.client.declarations(&args.set.unwrap_or_default()).await?;
     match caller.printer.0 {
         Output::Table => print::text(&text)?,
-        Output::Json => print::json(&v0::GetDeclarationsResponse { text })?,
+        Output::Json => print::json(&v0::GetDeclarationsResponse { text, version: String::new() })?,
     }
     Ok(Exit::Done)
 }

@@ -89,8 +89,9 @@ async fn failures(
 ) -> anyhow::Result<()> {
     let [action, tag, set, uses] =
         [action, of_actions.tag, of_actions.set, of_actions.uses].map(Option::unwrap_or_default);
-    let found =
-        caller.client.list_failures(v0::ListFailuresRequest { action, tag, set, uses }).await?;
+    let request =
+        v0::ListFailuresRequest { action, tag, set, uses, cause: String::new(), variants: true };
+    let found = caller.client.list_failures(request).await?;
     Ok(caller.printer.failures(&found)?)
 }
 
@@ -177,7 +178,6 @@ async fn report_wait_reasons(caller: &Caller, id: &str) {
 fn list_request(args: List) -> v0::ListJobsRequest {
     let List { filter, start, order, limit } = args;
     v0::ListJobsRequest {
-        watch: false,
         action: filter.action,
         worker: ids::worker(&filter.worker),
         running: filter.running,
@@ -194,7 +194,6 @@ fn list_request(args: List) -> v0::ListJobsRequest {
         priority: filter.priority,
         unique_key: filter.unique,
         failed: filter.failed,
-        without_notifications: false,
         unresolved: filter.unresolved,
         held: filter.held,
         cause: filter.cause.unwrap_or_default(),
@@ -202,11 +201,10 @@ fn list_request(args: List) -> v0::ListJobsRequest {
         tag: filter.of_actions.tag.unwrap_or_default(),
         set: filter.of_actions.set.unwrap_or_default(),
         uses: filter.of_actions.uses.unwrap_or_default(),
-        short_ids: false,
         start,
         limit: Some(limit),
-        after: String::new(),
         order,
+        ..Default::default()
     }
 }
 

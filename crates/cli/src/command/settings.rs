@@ -22,6 +22,7 @@ fn change(args: Set) -> v0::ChangeSettingsRequest {
         job_history_to_keep: args.to_keep,
         job_history_max_age: args.max_age,
         forget_workers_after: args.forget_workers_after,
+        if_version: String::new(),
     }
 }
 

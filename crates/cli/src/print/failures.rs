@@ -17,22 +17,34 @@ impl Printer {
         if found.groups.is_empty() {
             note("no unresolved failures");
         } else {
-            let rows = found.groups.iter().map(|group| {
-                let actions = actions(group, FAILURE_ACTIONS_SHOWN);
-                [
-                    plain(&group.cause),
-                    group.count.to_string(),
-                    since(group),
-                    actions,
-                    plain(&group.error_line),
-                ]
-            });
+            let rows = found.groups.iter().flat_map(rows);
             line(&table_of(&["cause", "jobs", "since", "actions", "error"], rows))?;
             note("pass --cause CAUSE to `stint job list`, `retry` or `dismiss`");
         }
         remarks(found).for_each(|(_, text)| note(&text));
         Ok(())
     }
+}
+
+/// Returns the row of a group, and below it a row for each variant if it has several.
+fn rows(group: &v0::FailureGroup) -> Vec<[String; 5]> {
+    let row = |error: String| {
+        let actions = actions(group, FAILURE_ACTIONS_SHOWN);
+        [plain(&group.cause), group.count.to_string(), since(group), actions, error]
+    };
+    let rest = group.count.saturating_sub(group.variants.iter().map(|it| it.count).sum());
+    // Lines that each occur once differ only in an id.
+    if group.variants.len() < 2 || group.variants.iter().all(|it| it.count == 1) {
+        return vec![row(plain(&group.error_line))];
+    }
+    let below = |count: u64, text: &str| {
+        let mut cells = <[String; 5]>::default();
+        cells[4] = format!("  {count} × {}", plain(text));
+        cells
+    };
+    let variants = group.variants.iter().map(|it| below(it.count, &it.error_line));
+    let first = row(format!("{} variants:", group.variants.len()));
+    [first].into_iter().chain(variants).chain((rest > 0).then(|| below(rest, "others"))).collect()
 }
 
 /// Returns the entries of `stint status` for the unresolved work, and removes the items that they replace. Several items

@@ -17,7 +17,7 @@ impl Client {
     /// # }
     /// ```
     pub async fn settings(&self) -> Result<v0::ClusterSettings, Error> {
-        self.call(rpc!(SettingsClient.get_settings(v0::GetSettingsRequest {}))).await
+        self.call(rpc!(SettingsClient.get_settings(v0::GetSettingsRequest::default()))).await
     }
 
     /// Changes the settings that are present in the request, and returns all settings.

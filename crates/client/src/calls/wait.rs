@@ -205,8 +205,8 @@ impl Client {
             let request = v0::GetJobRequest {
                 id: id.to_owned(),
                 wait: format!("{}ms", wait.as_millis()),
-                short_ids: false,
                 follow_retries: true,
+                ..Default::default()
             };
             async move { service!(JobsClient, channel).get_job(request).await }
         };

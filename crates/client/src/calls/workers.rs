@@ -152,7 +152,8 @@ impl Client {
         capacity: BTreeMap<String, i64>,
     ) -> Result<(), Error> {
         let capacity_map = Some(v0::CapacityMap { entries: capacity });
-        let request = v0::SetWorkerCapacityRequest { id: id.to_owned(), capacity_map };
+        let request =
+            v0::SetWorkerCapacityRequest { id: id.to_owned(), capacity_map, ..Default::default() };
         change!(self, WorkersClient.set_worker_capacity(request)).await.map(drop)
     }
 

@@ -76,7 +76,7 @@ impl FromStr for JobId {
 
 impl CronId {
     /// Hashes an action and cron name to a uniformly distributed number.
-    pub(crate) fn jitter_hash(action: &str, name: Option<&str>) -> u64 {
+    pub fn jitter_hash(action: &str, name: Option<&str>) -> u64 {
         let share = Uuid::new_v5(&Uuid::NAMESPACE_OID, action.as_bytes());
         let share = name.map_or(share, |name| Uuid::new_v5(&share, name.as_bytes()));
         share.as_u64_pair().0

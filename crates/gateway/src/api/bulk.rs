@@ -22,7 +22,7 @@ use uuid::Uuid;
 
 use super::jobs::{bytes_of_parameters, unexpected_reply};
 use super::selection::{self, CursorScope, format_cursor, parse_cursor};
-use super::{Api, ApiError, Caller, IdempotencyKey, retries, tags};
+use super::{Api, ApiError, Caller, IdempotencyKey, retries};
 use crate::limits;
 use crate::parse::quoted;
 
@@ -152,10 +152,9 @@ impl Api {
             dry_run: request.dry_run,
             ..Default::default()
         };
-        let selector = tags::selector(&filter.tag, &filter.set, &filter.uses);
-        let Some(filter) = selection::read(filter)? else { return Ok(view) };
-        let filter = self.within_view(caller, filter).await?;
-        let filter = self.within_selection(caller, filter, &selector).await?;
+        let Some(read) = selection::read(filter.clone())? else { return Ok(view) };
+        let read = self.within_view(caller, read).await?;
+        let filter = self.within_selection(caller, read, &filter).await?;
         let mut filter = Filter { created_up_to: Some(cursor.up_to), ..filter };
         if let Some(counted) = counted {
             (cursor.counted, filter.created_up_to) = (Some(counted), Some(counted.up_to));

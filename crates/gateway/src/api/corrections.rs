@@ -11,7 +11,7 @@ use stint_proto::v0;
 use super::jobs::{check_spec_size, unexpected_reply};
 use super::patterns::Patterns;
 use super::submission::{encoded, start_time};
-use super::{Api, ApiError, Caller, JobView};
+use super::{Api, ApiError, Caller, JobView, versions};
 use crate::limits::CORRECTION_TRIES_MAX;
 use crate::parse::shown;
 
@@ -24,13 +24,26 @@ pub(crate) struct Correction {
     delay: Option<Span>,
     /// Whether the request may only change a waiting job.
     pub(super) is_update: bool,
+    if_version: String,
 }
 
 impl Correction {
     pub(crate) fn from_request(request: v0::RetryJobRequest) -> Result<Self, ApiError> {
         let (at, delay) = start_time(request.scheduled_at, &request.delay)?;
         let parameters = encoded(request.parameters, request.encodings)?.unwrap_or_default();
-        Ok(Self { parameters, without: request.without, at, delay, is_update: request.update })
+        Ok(Self {
+            parameters,
+            without: request.without,
+            at,
+            delay,
+            is_update: request.update,
+            if_version: request.if_version,
+        })
+    }
+
+    /// Checks that the latest try is the one that the author of the request has seen.
+    pub(super) fn check_version(&self, latest: &Job) -> Result<(), ApiError> {
+        versions::check("the job", &self.if_version, || Some(versions::of_job(latest)))
     }
 
     pub(super) fn has_parameters(&self) -> bool {

@@ -13,7 +13,7 @@ use stint_schedule::{Replaced, Schedule};
 use uuid::Uuid;
 
 use super::jobs::{check_spec_size, expect_done};
-use super::{Api, ApiError, Caller};
+use super::{Api, ApiError, Caller, versions};
 use crate::limits;
 use crate::parse::{self, quoted, truncate_action};
 
@@ -76,6 +76,8 @@ impl Api {
         request: v0::PutCronRequest,
     ) -> Result<CronRuns, ApiError> {
         let policy = parse::cron_policy(&request)?;
+        let version = |state: &State| state.cron(&key).map(|cron| versions::of_cron(cron));
+        let _edit = self.begin_checked_edit("the schedule", &request.if_version, version).await?;
         let v0::PutCronRequest { capacity_map, deadline, stop_timeout, paused, .. } = request;
         let retries = Some(request.retries).filter(|retries| *retries > 0 || request.no_retries);
         let (spec, retries) = parse::job_options(capacity_map, &deadline, &stop_timeout, retries)?
@@ -186,6 +188,8 @@ impl Api {
     ) -> Result<v0::PreviewScheduleResponse, ApiError> {
         let shift = parse::shift(&request.shift)?;
         let policy = parse::preview_policy(&request);
+        let jitter = parse::timeout("jitter", &request.jitter)?;
+        let policy = CronPolicy { jitter, ..policy };
         let v0::PreviewScheduleRequest { schedule, time_zone, count, .. } = request;
         let max = limits::PREVIEW_MAX;
         let count = count.unwrap_or(limits::PREVIEW_DEFAULT);
@@ -195,11 +199,11 @@ impl Api {
         }
         let now = self.replica.now();
         let (schedule, anchor, first, cron, days) = match (
-            key.action.is_empty(),
+            key.action.is_empty() || policy.jitter.is_some() && !schedule.is_empty(),
             schedule.is_empty(),
         ) {
             (false, true) if policy != CronPolicy::default() || shift.is_some() => {
-                let reason = "calendars, `shift` and dates require `schedule`: an existing schedule uses its own";
+                let reason = "calendars, `shift`, `jitter` and dates require `schedule`: an existing schedule uses its own";
                 return Err(ApiError::InvalidParameters(reason.to_owned()));
             }
             (false, true) => {
@@ -225,6 +229,9 @@ impl Api {
             }
         };
         let count = usize::try_from(count).unwrap_or(usize::MAX);
+        let jitter_hash = self.replica.with_state(|state| state.cron(&key)?.jitter_hash);
+        let jitter_hash =
+            jitter_hash.unwrap_or_else(|| CronId::jitter_hash(&key.action, key.name.as_deref()));
         let _slot = self.acquire_page_slot(caller).await?;
         let predict = move || {
             let next = |tick: &Timestamp| match &days {
@@ -235,10 +242,10 @@ impl Api {
                 |tick: &Timestamp| days.as_ref().is_none_or(|days| days.has(schedule.day(*tick)));
             let first =
                 first.and_then(|tick| if is_kept(&tick) { Some(tick) } else { next(&tick) });
-            let due = |tick| cron.as_ref().map_or(tick, |cron: &Arc<Cron>| cron.with_jitter(tick));
+            let policy = cron.as_ref().map_or(&policy, |cron: &Arc<Cron>| &cron.policy);
+            let due = |tick| policy.with_jitter(|| jitter_hash, tick);
             let ticks = std::iter::successors(first, next).take(count).map(due);
             let time_zone = schedule.time_zone().unwrap_or_default().to_owned();
-            let policy = cron.as_ref().map_or(&policy, |cron| &cron.policy);
             v0::PreviewScheduleResponse {
                 ticks: ticks.map(parse::timestamp).collect(),
                 time_zone,

@@ -12,7 +12,8 @@ use stint_declare::{File, Problem, SourceFile};
 use stint_proto::v0;
 
 use super::jobs::expect_done;
-use super::{Api, ApiError, Caller};
+use super::{Api, ApiError, Caller, Resource, versions};
+use crate::operation::Operation;
 use crate::{limits, parse};
 
 mod affected;
@@ -76,6 +77,15 @@ impl Api {
         let set = parse::label("set", &request.set)?;
         if text.is_empty() {
             return Err(ApiError::field("text", "actions and schedules in TOML", "nothing"));
+        }
+        let _edit = self.begin_edit(if is_dry_run { "" } else { &request.if_version }).await;
+        if !request.if_version.is_empty() {
+            let resource = set.as_deref().map_or(Resource::Any, Resource::Set);
+            self.authorize(caller, Operation::GetDeclarations, resource).await?;
+            let current = self.declarations(caller, set.clone(), request.action).await?;
+            versions::check("the declarations", &request.if_version, || {
+                Some(versions::of(&current))
+            })?;
         }
         let (source, replica) = (Arc::new(SourceFile::of_text(NAME, &text)), self.replica.clone());
         let rollback_of = request.rollback_of.map(u64::from);

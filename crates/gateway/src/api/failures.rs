@@ -1,14 +1,16 @@
-//! Summarizes the unresolved work by cause. The cost depends on the number of groups, and not of jobs.
+//! Summarizes the unresolved work by cause. Without variants, the cost depends on the number of groups, and not of jobs.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use stint_core::{ActionName, CauseId, FailureGroup, State};
+use stint_core::{ActionName, CauseId, FailureGroup, JobId, State};
 use stint_proto::v0;
 
 use super::{Api, ApiError, Caller, tags};
-use crate::limits::{FAILURE_ACTIONS_NAMED_MAX, FAILURE_GROUPS_LISTED_MAX};
-use crate::parse::{optional_filter, or_empty, timestamp};
+use crate::limits::{FAILURE_ACTIONS_NAMED_MAX, FAILURE_GROUPS_LISTED_MAX, VARIANT_JOBS_MAX};
+use crate::parse::{optional_filter, or_empty, quoted, timestamp};
+
+mod variants;
 
 impl Api {
     pub(crate) async fn list_failures(
@@ -17,15 +19,50 @@ impl Api {
         request: &v0::ListFailuresRequest,
     ) -> Result<v0::ListFailuresResponse, ApiError> {
         let selector = tags::selector(&request.tag, &request.set, &request.uses);
-        self.list(caller, |state| {
-            summary(state, FAILURE_GROUPS_LISTED_MAX, |action| {
+        let invalid = || ApiError::field("cause", "the id of a cause", quoted(&request.cause));
+        let cause =
+            optional_filter(&request.cause).map(|id| CauseId::parse(id).ok_or_else(invalid));
+        let cause = cause.transpose()?;
+        let read = |state: &State| {
+            let is_wanted = |action: &str| {
                 optional_filter(&request.action).is_none_or(|wanted| wanted == action)
                     && caller.view().has_action(state, action)
                     && tags::selects(state, &selector, action)
-            })
-        })
-        .await
+            };
+            let mut causes = by_cause(state, &is_wanted);
+            causes
+                .retain(|groups| cause.is_none_or(|id| groups.iter().all(|it| it.key.cause == id)));
+            let jobs = if request.variants { latest_jobs(&causes) } else { Vec::new() };
+            (describe(state, &causes, FAILURE_GROUPS_LISTED_MAX, &is_wanted), jobs)
+        };
+        let (mut found, jobs) = self.list(caller, read).await?;
+        for (group, jobs) in found.groups.iter_mut().zip(jobs) {
+            let _slot = self.acquire_page_slot(caller).await?;
+            let mut lines = Vec::new();
+            for id in jobs {
+                let job = self.stored(Some(id)).await?;
+                lines.extend(
+                    job.and_then(|it| Some(it.extra().last_error.as_ref()?.text.to_string())),
+                );
+            }
+            group.variants = variants::count(&lines);
+        }
+        Ok(found)
     }
+}
+
+/// Returns the jobs to read for each listed cause. The small causes leave the rest of their share to the large ones.
+fn latest_jobs(causes: &[Vec<&FailureGroup>]) -> Vec<Vec<JobId>> {
+    let (mut all, mut left) = (Vec::new(), VARIANT_JOBS_MAX);
+    for (larger, groups) in causes.iter().take(FAILURE_GROUPS_LISTED_MAX).enumerate().rev() {
+        let share = left / (larger + 1);
+        let jobs = groups.iter().flat_map(|group| group.jobs.iter().rev()).take(share);
+        let jobs: Vec<_> = jobs.map(|failed| failed.job).collect();
+        left -= jobs.len();
+        all.push(jobs);
+    }
+    all.reverse();
+    all
 }
 
 /// Returns the largest groups of the wanted actions. Nothing in the result comes from another action, which may be another team's.
@@ -34,6 +71,11 @@ pub(super) fn summary(
     groups_max: usize,
     is_wanted: impl Fn(&str) -> bool,
 ) -> v0::ListFailuresResponse {
+    describe(state, &by_cause(state, &is_wanted), groups_max, &is_wanted)
+}
+
+/// Returns the groups of each cause, largest cause first.
+fn by_cause<'a>(state: &'a State, is_wanted: &impl Fn(&str) -> bool) -> Vec<Vec<&'a FailureGroup>> {
     let mut by_cause: BTreeMap<CauseId, Vec<&FailureGroup>> = BTreeMap::new();
     for action in state.unresolved_counts().keys().filter(|action| is_wanted(action)) {
         for group in state.failure_groups(action) {
@@ -42,6 +84,15 @@ pub(super) fn summary(
     }
     let mut causes: Vec<_> = by_cause.into_values().collect();
     causes.sort_by_cached_key(|groups| Reverse(job_count(groups)));
+    causes
+}
+
+fn describe(
+    state: &State,
+    causes: &[Vec<&FailureGroup>],
+    groups_max: usize,
+    is_wanted: &impl Fn(&str) -> bool,
+) -> v0::ListFailuresResponse {
     v0::ListFailuresResponse {
         groups: causes.iter().take(groups_max).filter_map(|groups| merge(groups)).collect(),
         total: causes.iter().map(|groups| job_count(groups)).sum(),
@@ -73,6 +124,7 @@ fn merge(groups: &[&FailureGroup]) -> Option<v0::FailureGroup> {
         action_count: number(actions.len()),
         since: groups.iter().map(|group| group.since).min().map(timestamp),
         latest: Some(timestamp(latest.latest)),
+        variants: Vec::new(),
         job_id: or_empty(latest.jobs.last().map(|failed| failed.job)),
     })
 }

@@ -104,19 +104,18 @@ impl Api {
         self.check_list_of_run(caller, &request).await?;
         self.resolve_worker(caller, &mut request.worker)?;
         let has_short_ids = request.short_ids;
-        let selector = super::tags::selector(&request.tag, &request.set, &request.uses);
         let order = parse::order(&request.order)?;
         let (start, limit) = (page_start(request.start)?, page_limit(request.limit));
         let watch_from = request.watch.then(|| self.replica.events(None).next_index());
-        let (cursor, filter) = (std::mem::take(&mut request.after), selection::filter_of(request));
-        let scope = CursorScope::new(&filter, order);
+        let (cursor, asked) = (std::mem::take(&mut request.after), selection::filter_of(request));
+        let scope = CursorScope::new(&asked, order);
         let PageStart { after, skip } = parse_cursor("after", scope.unbind("after", &cursor)?)?;
         let (api, caller) = (Arc::clone(self), caller.clone());
-        let Some(filter) = selection::read(filter)? else {
+        let Some(filter) = selection::read(asked.clone())? else {
             return Ok(JobsReader { api, caller, page: None, has_short_ids, scope, watch_from });
         };
         let filter = self.within_list_view(&caller, filter).await?;
-        let filter = self.within_selection(&caller, filter, &selector).await?;
+        let filter = self.within_selection(&caller, filter, &asked).await?;
         let from = PageStart { after, skip: skip.saturating_add(start) };
         let list = List { filter, order, from, limit };
         let _slot = self.acquire_page_slot(&caller).await?;

@@ -33,6 +33,9 @@ const SLOWEST_MAX: usize = 5;
 /// The most crons that are listed, as on one page of their own list.
 const UPCOMING_MAX: usize = 200;
 
+/// The most delayed jobs that are counted, which bounds the time under the lock of the state.
+const DELAYED_MAX: usize = 10_000;
+
 const FAILED: [Status; 3] = [Status::Error, Status::WorkerDead, Status::WorkerShutdown];
 
 /// The jobs of one action in the past period.
@@ -153,7 +156,17 @@ impl Api {
         overview: &mut v0::Overview,
     ) -> Result<(), ApiError> {
         let until = now.plus(Span::from_ms(DAY_MS));
+        let delayed = Filter {
+            statuses: [Status::Waiting].into(),
+            since: Some(now.plus(Span::from_ms(1))),
+            until: Some(until),
+            is_without_notifications: true,
+            ..Filter::default()
+        };
+        let delayed = self.within_view(caller, delayed).await?;
         let _slot = self.acquire_page_slot(caller).await?;
+        let jobs = self.replica.scan_state(|state| state.list(&delayed, None, DELAYED_MAX));
+        overview.upcoming_jobs = u64::try_from(jobs.len()).unwrap_or(u64::MAX);
         let crons: Vec<_> = self.replica.scan_state(|state| {
             let due = state.crons().filter(|cron| {
                 cron.due().is_some_and(|at| at <= until) || cron.is_held() && !cron.is_paused()

@@ -27,6 +27,7 @@ impl Api {
             return Err(ApiError::NoSuchJob(original.to_string()));
         }
         let job = self.try_to_continue(caller, &asked, Some(id)).await?;
+        correction.check_version(&job)?;
         if !job.is_finished() {
             let status = job.status;
             return Err(ApiError::Conflict(format!(
@@ -63,6 +64,7 @@ impl Api {
         if job.id == id && id != asked {
             return self.repeated_retry(caller, job).await;
         }
+        correction.check_version(&job)?;
         if let Some(view) = self.change_waiting(caller, &job, correction, keyed).await? {
             return Ok(view);
         }

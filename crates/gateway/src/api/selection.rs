@@ -39,6 +39,7 @@ pub(crate) fn read(request: v0::JobFilter) -> Result<Option<Filter>, ApiError> {
         unique_key: Some(request.unique_key).filter(|key| !key.is_empty()),
         is_failed: request.failed,
         is_without_notifications: request.without_notifications,
+        is_latest_try: request.latest,
         ..Filter::default()
     };
     Ok(worker.ok().map(|worker| Filter { worker, ..filter }))
@@ -70,14 +71,17 @@ pub(crate) fn filter_of(request: v0::ListJobsRequest) -> v0::JobFilter {
         tag: request.tag,
         set: request.set,
         uses: request.uses,
+        action_text: request.action_text,
+        latest: request.latest,
+        due: request.due,
         without_notifications: request.without_notifications,
     }
 }
 
-/// Returns whether no field of a filter is set. Go's zero time counts as unset, and so does `withoutNotifications`,
-/// which still selects nearly all jobs.
+/// Returns whether no field of a filter is set. Go's zero time counts as unset, and so do `withoutNotifications`
+/// and `latest`, which still select nearly all jobs.
 pub(super) fn is_empty(filter: &v0::JobFilter) -> bool {
-    let mut it = v0::JobFilter { without_notifications: false, ..filter.clone() };
+    let mut it = v0::JobFilter { without_notifications: false, latest: false, ..filter.clone() };
     for at in [
         &mut it.since,
         &mut it.until,

@@ -3,13 +3,13 @@
 use stint_core::limits::{FORGET_WORKERS_DEFAULT, FORGET_WORKERS_MIN};
 use stint_core::{
     COMPACTION_ACTION, Change, Command, CronId, CronPolicy, JobSpec, NewCron, Settings,
-    SettingsChange, Span, Timeout, WorkerId,
+    SettingsChange, Span, State, Timeout, WorkerId,
 };
 use stint_proto::v0;
 use stint_schedule::Schedule;
 use uuid::Uuid;
 
-use super::{Api, ApiError, Caller};
+use super::{Api, ApiError, Caller, versions};
 use crate::{limits, parse};
 
 /// The settings and the responding replica.
@@ -35,6 +35,8 @@ impl Api {
         if request.job_history_compaction_enabled == Some(true) {
             change.compaction_cron = Some(Box::new(self.compaction_cron()?));
         }
+        let version = |state: &State| Some(versions::of(state.settings()));
+        let _edit = self.begin_checked_edit("the settings", &request.if_version, version).await?;
         self.execute(caller, Command::PutSettings(change)).await?;
         let settings = self.replica.with_state(|state| state.settings().clone());
         Ok(SettingsView { settings, replica: self.replica.id() })

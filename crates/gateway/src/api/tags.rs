@@ -3,10 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use stint_core::{ActionName, ActionSelector, Filter, State};
+use stint_core::{ActionName, ActionSelector, Filter, Span, State};
+use stint_proto::v0;
 
 use super::{Api, ApiError, Caller};
 use crate::limits::NAMES_STEP;
+use crate::parse::has_text;
 
 /// Returns the tags of an action. The own command of a step has those of its workflow.
 pub(super) fn of<'a>(state: &'a State, action: &str) -> Option<&'a BTreeSet<String>> {
@@ -41,19 +43,30 @@ pub(super) fn selects(state: &State, selector: &ActionSelector, action: &str) ->
 }
 
 impl Api {
-    /// Narrows a filter to the jobs of the selected actions.
+    /// Applies the parts of a requested filter that depend on the cluster's actions or its clock.
     pub(super) async fn within_selection(
         &self,
         caller: &Caller,
-        filter: Filter,
-        selector: &ActionSelector,
+        mut filter: Filter,
+        request: &v0::JobFilter,
     ) -> Result<Filter, ApiError> {
-        if selector.is_empty() {
+        if let Some(is_due) = request.due {
+            self.barrier().await?;
+            let now = self.replica.now().max(self.replica.with_state(State::now));
+            if is_due {
+                filter.until = Some(filter.until.map_or(now, |until| until.min(now)));
+            } else {
+                filter.since = filter.since.max(Some(now.plus(Span::from_ms(1))));
+            }
+        }
+        let selector = selector(&request.tag, &request.set, &request.uses);
+        if selector.is_empty() && request.action_text.is_empty() {
             return Ok(filter);
         }
         let is_wanted = |state: &State, name: &str| {
             filter.actions.as_ref().is_none_or(|own| own.contains(name))
-                && selects(state, selector, name)
+                && has_text(name, &request.action_text)
+                && (selector.is_empty() || selects(state, &selector, name))
         };
         let names = self.action_names(caller, is_wanted).await?;
         Ok(Filter { actions: Some(Arc::new(names.into_iter().collect())), ..filter })

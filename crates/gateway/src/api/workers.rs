@@ -12,7 +12,7 @@ use stint_proto::v0;
 
 use super::jobs::{bytes_of, check_size};
 use super::offers::DeclaredActions;
-use super::{Api, ApiError, Caller, Invited, names, problems};
+use super::{Api, ApiError, Caller, Invited, names, problems, versions};
 use crate::{limits, parse};
 
 /// A page of workers, with the facts about them that their records lack.
@@ -130,8 +130,11 @@ impl Api {
         caller: &Caller,
         worker: WorkerId,
         capacity: CapacityMap,
+        if_version: &str,
     ) -> Result<(), ApiError> {
         check_size("capacity map", bytes_of(&capacity))?;
+        let version = |state: &State| state.worker(worker).map(|it| versions::of(it.capacity()));
+        let _edit = self.begin_checked_edit("the capacity", if_version, version).await?;
         self.execute(caller, Command::SetCapacity { worker, capacity }).await
     }
 }

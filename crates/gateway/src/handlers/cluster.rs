@@ -18,10 +18,12 @@ impl Call {
 
     pub(crate) async fn get_settings(
         &self,
-        _: v0::GetSettingsRequest,
+        request: v0::GetSettingsRequest,
     ) -> Result<v0::ClusterSettings> {
         let (api, caller) = self.authorize(Resource::Any).await?;
-        Ok(shape::settings(&api.settings(caller).await?))
+        let view = api.settings(caller).await?;
+        let version = request.versioned.then(|| crate::api::versions::of(&view.settings));
+        Ok(v0::ClusterSettings { version: version.unwrap_or_default(), ..shape::settings(&view) })
     }
 
     pub(crate) async fn change_settings(

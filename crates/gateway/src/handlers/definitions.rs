@@ -149,9 +149,8 @@ impl Call {
         let set = parse::label("set", &request.set)?;
         let resource = set.as_deref().map_or(Resource::Any, Resource::Set);
         let (api, caller) = self.authorize(resource).await?;
-        Ok(v0::GetDeclarationsResponse {
-            text: api.declarations(caller, set, request.action).await?,
-        })
+        let text = api.declarations(caller, set, request.action).await?;
+        Ok(v0::GetDeclarationsResponse { version: crate::api::versions::of(&text), text })
     }
 
     /// The text may name the set, so `Api::declare` checks the set's owner once it has parsed the text.

@@ -71,7 +71,9 @@ impl Call {
             view.short_id = api.short_id(view.job.id).await?;
         }
         let latest_id = parse::or_empty(api.later_try(caller, &view.job).await?);
-        Ok(v0::Job { latest_id, ..shape::job(&view) })
+        let version =
+            parse::or_empty(request.versioned.then(|| crate::api::versions::of_job(&view.job)));
+        Ok(v0::Job { latest_id, version, ..shape::job(&view) })
     }
 
     pub(crate) async fn delete_job(
@@ -102,6 +104,7 @@ impl Call {
         let id = parse::job_id(&request.id)?;
         let (api, caller) = self.authorize(Resource::Job(id)).await?;
         let v0::RetryJobRequest { again, failed, update, .. } = request;
+        let _edit = api.begin_edit(&request.if_version).await;
         let correction = Correction::from_request(request)?;
         if !again {
             return Ok(shape::job(

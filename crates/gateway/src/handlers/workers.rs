@@ -34,7 +34,7 @@ impl Call {
         let (api, caller) = self.authorize(Resource::Worker(worker)).await?;
         // Like any missing field, a missing map takes its default, which is empty.
         let capacity = parse::capacity(request.capacity_map)?.unwrap_or_default();
-        api.set_worker_capacity(caller, worker, capacity).await?;
+        api.set_worker_capacity(caller, worker, capacity, &request.if_version).await?;
         Ok(v0::SetWorkerCapacityResponse {})
     }
 

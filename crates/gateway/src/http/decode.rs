@@ -233,8 +233,11 @@ fn body_fields(
         }
     }
     // Clients may send back a response that they have read. These fields of it are read-only, and not mistakes.
-    let read_only =
-        [(Operation::ChangeSettings, "replicaID"), (Operation::SubmitJob, "scheduledDate")];
+    let read_only = [
+        (Operation::ChangeSettings, "replicaID"),
+        (Operation::ChangeSettings, "version"),
+        (Operation::SubmitJob, "scheduledDate"),
+    ];
     names.extend(
         read_only.iter().filter(|(of, _)| *of == operation).map(|(_, name)| (*name, Value::Null)),
     );

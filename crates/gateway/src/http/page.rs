@@ -25,6 +25,7 @@ use single_sign_on::SignInStep;
 const ASSETS_PATH: &str = "/assets/";
 const LOGIN_PATH: &str = "/login";
 const LOGOUT_PATH: &str = "/logout";
+const HIGHLIGHT_PATH: &str = "/highlight";
 
 /// The content security policy: only resources from this replica, and nothing inline.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
@@ -42,6 +43,8 @@ pub(crate) enum Visit {
     SignIn,
     SignOut,
     SingleSignOn(SignInStep),
+    /// A request of the editor for the colors of a text.
+    Highlight,
 }
 
 impl Visit {
@@ -55,6 +58,9 @@ impl Visit {
         }
         if let Some(step) = SignInStep::from_request(request) {
             return Some(Self::SingleSignOn(step));
+        }
+        if *request.method() == Method::POST && path == HIGHLIGHT_PATH {
+            return Some(Self::Highlight);
         }
         if *request.method() == Method::POST && is_form(request.headers()) {
             return match path {
@@ -123,6 +129,10 @@ pub(crate) async fn receive(
             let credentials = session.for_navigation(request.headers());
             sign_out(api, session, context, credentials).await
         }
+        Visit::Highlight => match Box::pin(highlight(api, session, context, request)).await {
+            Ok(tokens) => answer::json(StatusCode::OK, &tokens),
+            Err(_) => answer::empty(StatusCode::FORBIDDEN),
+        },
         Visit::SingleSignOn(step) => {
             Box::pin(single_sign_on::receive(api, session, step, context, request)).await
         }
@@ -168,6 +178,23 @@ async fn show(
         version: VERSION,
     };
     html(StatusCode::OK, frame.html(&api.prefix))
+}
+
+/// Returns the tokens of a jobs file, for a user who may apply one. The editor shows plain text after any error.
+async fn highlight(
+    api: &Api,
+    session: Session<'_>,
+    context: RequestContext,
+    request: Request<Body>,
+) -> Result<Vec<stint_web::Token>, ApiError> {
+    if RequestSite::from_request(&request) == RequestSite::CrossOrigin {
+        return Err(ApiError::NotAuthorized("the text was sent from another site".to_owned()));
+    }
+    let caller = api.authenticate(context, session.for_navigation(request.headers())).await?;
+    api.authorize(&caller, Operation::Declare, Resource::Any).await?;
+    let (parts, text) = request.into_parts();
+    let text = body::read(&parts.headers, text, stint_web::HIGHLIGHTED_BYTES_MAX).await?;
+    Ok(stint_web::highlight(&String::from_utf8_lossy(&text)))
 }
 
 /// Handles the sign-in form, and starts a session if the token is valid.

@@ -8,6 +8,12 @@ pub(crate) const FAILURE_GROUPS_LISTED_MAX: usize = 500;
 /// The most groups among the problems that need attention.
 pub(crate) const FAILURE_GROUPS_SHOWN_MAX: usize = 20;
 
+/// The most jobs that a request for variants reads from history.
+pub(crate) const VARIANT_JOBS_MAX: usize = 5_000;
+
+/// The most variants of a group, which a person takes in at a glance.
+pub(crate) const VARIANTS_MAX: usize = 8;
+
 /// The most actions that a group names.
 pub(crate) const FAILURE_ACTIONS_NAMED_MAX: usize = 25;
 

@@ -95,12 +95,18 @@ impl Rates {
     /// too many at once, for the rate of their completions to say that.
     pub(crate) fn empty_in(&self, queue: &QueueStatus, usual: Span, now: Timestamp) -> Option<u64> {
         let steps = self.0.get(&queue.action).into_iter().flatten();
-        let recent = steps.filter(|step| now.since(step.start) < IDLE_RATE_WINDOW_MIN);
-        let mut arrivals: Vec<_> =
-            recent.map(|step| u64::try_from(step.arrivals).unwrap_or(0)).collect();
-        // The burst that filled the queue may lie in two steps.
+        let is_recent = |step: &&RateStep| now.since(step.start) < IDLE_RATE_WINDOW_MIN;
+        let recent: Vec<_> = steps.filter(is_recent).filter(|step| step.arrivals > 0).collect();
+        let jobs = |step: &&RateStep| u64::from(step.arrivals.unsigned_abs());
+        // The burst that filled the queue says nothing about its future. Until it has ended, it may lie in two steps.
+        let bursts = recent.chunk_by(|step, next| next.start.since(step.start) < SHRINKING_MIN);
+        let ended =
+            bursts.filter(|it| it.iter().all(|step| now.since(step.start) >= SHRINKING_MIN));
+        let burst = ended.map(|burst| burst.iter().map(jobs).sum::<u64>()).max().unwrap_or(0);
+        let mut arrivals: Vec<_> = recent.iter().map(jobs).collect();
         arrivals.sort_unstable();
-        let arrived: u64 = arrivals.iter().rev().skip(2).sum();
+        let burst = burst.max(arrivals.iter().rev().take(2).sum());
+        let arrived = arrivals.iter().sum::<u64>() - burst;
         let (window, usual) = (IDLE_RATE_WINDOW_MIN.as_ms(), usual.as_ms());
         let [due, running] = [queue.due, queue.running].map(|it| u64::try_from(it).unwrap_or(0));
         let spare = running.saturating_mul(window).checked_sub(arrived.saturating_mul(usual))?;
@@ -160,6 +166,19 @@ mod tests {
         };
         assert_eq!([after(0, 500, 0), after(40, 0, 5), after(79, 0, 0)], [Some(3_920); 3]);
         assert_eq!([after(82, 9, 0), after(85, 9, 0), after(88, 9, 0)][2], None);
+    }
+
+    #[test]
+    fn a_slow_burst_that_has_ended_is_no_stream() {
+        let queue = stint_core::State::default().queue_of("mail");
+        let queue = QueueStatus { due: 398, running: 2, ..queue };
+        let mut rates = Rates::default();
+        for second in 0..20 {
+            let start = Timestamp::from_ms(second * 1_000);
+            rates.add(&queue.action, RateStep { start, arrivals: 20, completions: 0 });
+        }
+        let at = |ms| rates.empty_in(&queue, Span::from_ms(3_000), Timestamp::from_ms(ms));
+        assert_eq!([at(20_000), at(25_000)], [None, Some(597)]);
     }
 
     #[test]

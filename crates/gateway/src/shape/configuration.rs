@@ -5,7 +5,7 @@ use stint_core::{ActionConfig, CronKind, Missed, Overlap, Status, TickOutcome, T
 use stint_proto::v0;
 
 use super::{amounts, strings, text, timestamp};
-use crate::api::{CronRuns, SettingsView, health_message};
+use crate::api::{CronRuns, SettingsView, health_message, versions};
 use crate::parse::or_empty;
 
 pub(crate) fn cron(runs: &CronRuns) -> v0::Cron {
@@ -15,6 +15,7 @@ pub(crate) fn cron(runs: &CronRuns) -> v0::Cron {
     let is_overlap_auto = cron.policy.overlap == Overlap::Auto;
     v0::Cron {
         id: cron.id.to_string(),
+        version: versions::of_cron(cron),
         action: spec.action.to_string(),
         schedule: cron.schedule.clone(),
         retries: cron.retries.unwrap_or(0),
@@ -94,6 +95,7 @@ pub(crate) fn settings(view: &SettingsView) -> v0::ClusterSettings {
     let settings = &view.settings;
     v0::ClusterSettings {
         replica_id: view.replica.to_string(),
+        version: String::new(),
         job_history_compaction_enabled: settings.job_history_compaction_enabled,
         job_history_to_keep: settings.job_history_to_keep.unwrap_or(0),
         job_history_max_age: text(settings.job_history_max_age.as_ref()),

@@ -13,6 +13,7 @@ pub(crate) fn worker(worker: &Worker) -> v0::Worker {
         id: worker.id.to_string(),
         status: worker.status.name().to_owned(),
         capacity_map: Some(amounts(worker.capacity())),
+        capacity_version: crate::api::versions::of(worker.capacity()),
         heartbeat_expiration: Some(timestamp(worker.heartbeat_expiration)),
         capacity_in_use: Some(amounts(&worker.capacity_in_use)),
         running: u32::try_from(worker.runs.len()).unwrap_or(u32::MAX),

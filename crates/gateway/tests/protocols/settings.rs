@@ -50,6 +50,18 @@ async fn only_the_given_settings_change() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_of_two_edits_of_a_version_is_a_conflict() {
+    let cluster = TestCluster::start().await;
+    let read = cluster.get(&format!("{PATH}?versioned=true")).await.json();
+    let body = |count| format!(r#"{{"jobHistoryToKeep":{count},"ifVersion":{}}}"#, read["version"]);
+    let (first, second) = (body(1), body(2));
+    let (first, second) = tokio::join!(cluster.post(PATH, &first), cluster.post(PATH, &second));
+    let kept = if first.status == 202 { 1 } else { 2 };
+    assert_eq!((first.status.min(second.status), first.status.max(second.status)), (202, 409));
+    assert_eq!(cluster.get(PATH).await.body, literal(false, kept, ""));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invalid_settings_change_nothing() {
     let cluster = TestCluster::start().await;
     for (body, code, message) in [
@@ -98,6 +110,7 @@ async fn settings_match_on_both_protocols() {
         job_history_to_keep: to_keep,
         job_history_max_age: max_age.map(str::to_owned),
         forget_workers_after: Some("7d".to_owned()),
+        if_version: String::new(),
     };
     for (request, expected) in [
         (change(Some(7), Some("24h")), literal(false, 7, "24h")),
@@ -105,7 +118,8 @@ async fn settings_match_on_both_protocols() {
         (change(Some(0), Some("0")), literal(false, 0, "")),
     ] {
         let updated = settings.change_settings(request).await.expect("settings").into_inner();
-        let read = settings.get_settings(v0::GetSettingsRequest {}).await.expect("settings");
+        let read =
+            settings.get_settings(v0::GetSettingsRequest::default()).await.expect("settings");
         assert_eq!(read.into_inner(), updated);
         let v0::ClusterSettings {
             job_history_compaction_enabled,

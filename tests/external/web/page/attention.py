@@ -96,8 +96,8 @@ def trigger_alarms(cluster, browser):
     assert "Nothing needs attention" not in browser.text("main")
     fit(browser, "attention")
     browser.go(f"{cluster.url(0)}/jobs/{crawls[1]}")
-    browser.until_text("max_running of 1", ".facts")
-    browser.click(".facts a", "view running jobs")
+    browser.until_text("max_running of 1", "#outcome")
+    browser.click("#outcome a", "view running jobs")
     browser.find(f"tr[data-key='{crawls[0]}']")
     return crawls
 

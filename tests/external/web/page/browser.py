@@ -174,6 +174,12 @@ class Browser:
         # A key ends the previous gesture, as moving the hand would.
         self.driver.execute_cdp_cmd("Input.dispatchKeyEvent", {"type": "rawKeyDown", "key": "Shift"})
         self.twice("Input.dispatchMouseEvent", [{"type": it, "button": "left", "clickCount": 1, **place} for it in ("mousePressed", "mouseReleased")], pause)
+        # A list does not change under the pointer.
+        self.pointer("mouseMoved", {"x": 0, "y": 0})
+
+    def pointer(self, kind: str, place: dict[str, float]) -> None:
+        button = {} if kind == "mouseMoved" else {"button": "left", "clickCount": 1}
+        self.driver.execute_cdp_cmd("Input.dispatchMouseEvent", {"type": kind, **button, **place})
 
     def enter_twice(self, pause=0.1):
         key = {"key": "Enter", "code": "Enter", "windowsVirtualKeyCode": 13}

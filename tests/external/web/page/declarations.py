@@ -4,8 +4,6 @@ import re
 from datetime import datetime
 from zoneinfo import ZoneInfo
 
-from selenium.webdriver.common.keys import Keys
-
 from cluster import until
 from roles_and_layout import declare, fit
 
@@ -80,7 +78,7 @@ def declaring_an_action_shows_a_diff_first(cluster, browser):
     # A concurrent change by someone else is shown.
     cluster.call("POST", "/declarations", {"text": text + WEEKLY})
     browser.click("button", "Apply")
-    browser.until_text("Nothing was applied", "#main")
+    browser.until_text("Nothing was saved", "#main")
     browser.until_text('+ name = "weekly"', ".diffs")
     browser.click("button", "Preview undoing their change")
     browser.until_text("- schedule weekly of nightly", ".diffs")
@@ -112,8 +110,10 @@ def declaration_errors_show_line_numbers(cluster, browser):
     browser.click("button", "Preview changes")
     browser.until_text('unknown key "comand"', "#problems")
     browser.until_text("actions.a.schedules", "#problems")
-    marked = browser.js("return [...document.querySelectorAll('.numbers b')].map((it) => it.textContent)")
-    assert marked == ["2", "5"], marked
+    marked = browser.js("return [...document.querySelector('.copy').children].flatMap((it, at) => (it.querySelector('.wrong') ? [at + 1] : []))")
+    assert marked == [2, 5], marked
+    assert 'unknown key "comand"' in browser.text(".copy .has-error")
+    browser.until_text("'a'", ".copy .is-string")
     assert browser.find(".editor textarea").get_attribute("aria-invalid") == "true"
     browser.axe("what is wrong in a text")
     browser.shot("declare-wrong")
@@ -123,8 +123,7 @@ def declaration_errors_show_line_numbers(cluster, browser):
     assert chosen == "'<b>soon</b>'", chosen
     # Fix the error at the caret, using only the keyboard.
     browser.press("'@daily'")
-    assert not browser.has("#problems li")
-    browser.press(Keys.TAB, Keys.ENTER)
+    # The text is checked without a request to do so.
     browser.until_text('Line 2', "#problems")
     until("the other mistake alone", lambda: len(browser.all("#problems li")) == 1)
     assert exported(cluster) == before
@@ -171,7 +170,7 @@ def cron_shows_last_outcome_and_next_run_in_its_zone(cluster, browser):
     ticks = "[aria-label='Upcoming runs']"
     browser.until_text(f"Times in {zone}", ticks)
     shown = browser.js("return [...document.querySelectorAll(arguments[0])].map((it) => [it.dateTime, it.textContent])", f"{ticks} time")
-    assert len(shown) == 10, shown
+    assert len(shown) == 5, shown
     for instant, words in shown:
         there = datetime.fromisoformat(instant).astimezone(ZoneInfo(zone))
         assert re.fullmatch(there.strftime(f"%a %b {there.day}( %Y)? 09:30:00"), words), (instant, words)
@@ -232,7 +231,7 @@ def a_set_shows_conflicts_and_rolls_back(cluster, browser):
         assert "Apply" not in browser.text("main form")
         browser.shot("set-conflict")
         browser.click("button", "Discard my edit")
-        assert "theirs" in written(browser) and "bills" not in written(browser)
+        until("their text", lambda: "theirs" in written(browser) and "bills" not in written(browser))
         browser.click("#revisions summary", "r2")
         browser.until_text("+ action theirs", "#revisions .diffs")
         browser.js("document.querySelector('#revisions').scrollIntoView()")

@@ -15,7 +15,7 @@ def log_streaming_survives_leader_failure(cluster, browser):
     browser.until_text("succeeded", ".title")
     shown = browser.js("return [...document.querySelectorAll('.line')].map((it) => it.dataset.n.split(' ')[0])")
     kept = cluster.call("GET", f"/jobs/{job}/logs", at=here)
-    assert shown == [str(line["lineNum"]) for line in kept], (shown, len(kept))
+    assert shown == [str(line["lineNum"] + 1) for line in kept], (shown, len(kept))
     cluster.start(leader)
     until("all to be back", lambda: cluster.call("GET", "/workers", at=leader))
 

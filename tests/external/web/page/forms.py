@@ -39,6 +39,7 @@ def date_without_a_time_is_rejected(cluster, browser):
     cluster.call("DELETE", f"/jobs/{job['id']}")
     # An incomplete filter must not be ignored, or a bulk operation would affect more jobs than intended.
     browser.go(f"{cluster.url(0)}/jobs")
+    browser.click("button", "Filters")
     browser.find(".filters [name=since]").send_keys("12242030")
     browser.click("button", "All matching jobs")
     assert not browser.has("dialog"), "no filter, no bulk"
@@ -101,13 +102,11 @@ def replacing_a_cron_requires_confirmation(cluster, browser):
     browser.js("document.querySelector('dialog select[name=action]').value = 'noop'")
     browser.fill("dialog [name=schedule]", "@every 5h")
     browser.click("dialog button.primary")
-    browser.until_text("noop already has a schedule")
+    browser.until_text("already exists", ".conflict")
     browser.axe("the question before a cron is replaced")
     browser.shot("cron-replaced")
-    browser.click("dialog button", "Go back")
     assert cluster.call("GET", "/crons/noop")["overlap"] == "skip"
-    browser.click("dialog button.primary")
-    browser.click("dialog button.danger", "Replace")
+    browser.click("dialog button", "Replace it")
     until("the other cron", lambda: cluster.call("GET", "/crons/noop")["schedule"] == "@every 5h")
     cluster.call("DELETE", "/crons/noop")
 

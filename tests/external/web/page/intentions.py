@@ -41,7 +41,7 @@ RECORD = """{
 # The text of a view, without the parts that move with the clock, and with the places of the upcoming runs.
 VIEW = """
     const main = document.querySelector("main").cloneNode(true);
-    for (const it of main.querySelectorAll(".ago, .days, svg, .axis")) it.replaceWith(it.closest(".strip")?.querySelector("svg")?.ariaLabel ?? "");
+    for (const it of main.querySelectorAll(".ago, .days, #activity, svg, .axis")) it.replaceWith(it.closest(".strip")?.querySelector("svg")?.ariaLabel ?? "");
     return main.textContent;
 """
 
@@ -118,7 +118,7 @@ class Page:
 def every_control_of_jobs_counts_a_double_click_once(cluster, browser):
     with Page(cluster, browser) as page:
         later = cluster.submit("once", scheduledAt=TOMORROW)
-        page.go("/jobs?action=once")
+        page.go("/jobs?action=once&since=2020-01-01T00:00:00")
         page.twice("/cancel$", (f"tr[data-key='{later}'] button", "Cancel"))
         page.twice("/retry", (f"tr[data-key='{later}'] button", "Retry"))
         for verb, request in (("Retry", "/retry"), ("Dismiss", "/dismiss$"), ("Delete", "^DELETE")):
@@ -220,7 +220,7 @@ def a_confirmation_binds_the_jobs_that_it_counted(cluster, browser):
         until("the backlog alone", lambda: browser.has("table.jobs") and len(browser.all("tbody tr")) == 3)
         browser.click("button", "All matching jobs")
         browser.click("dialog button.danger", "Cancel 3 jobs")
-        browser.until_text("3 done", "dialog")
+        browser.until_text("3 jobs canceled", "dialog")
         page.go("/jobs?text=TO%3Dcounted&status=cancel")
         browser.click("button", "All matching jobs")
         browser.click("dialog [value=delete]")
@@ -228,7 +228,7 @@ def a_confirmation_binds_the_jobs_that_it_counted(cluster, browser):
         for job in [later, cluster.submit("once", parameters={"to": "Counted"})]:
             cluster.call("POST", f"/jobs/{job}/cancel")
         browser.enter_twice()
-        browser.until_text("3 done", "dialog")
+        browser.until_text("3 jobs deleted", "dialog")
         assert page.jobs("text=to%3DCounted") == {"cancel": 2}
         cluster.call("POST", "/queues/once/resume")
 
@@ -271,7 +271,7 @@ def views_show_repairs_pauses_and_refusals(cluster, browser):
         page.go("/jobs")
         browser.find("tbody tr")
         browser.fill("[name=text]", "ü" * 256 + "\n")
-        browser.until_text("text", ".under .problem")
+        browser.until_text("at most 256 bytes", ".under .problem")
         assert not browser.has("tbody tr")
 
 

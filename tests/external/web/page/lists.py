@@ -1,7 +1,5 @@
 """Tests viewing and changing jobs, workers, crons and settings."""
 
-import re
-
 from selenium.webdriver.common.keys import Keys
 from selenium.webdriver.support.select import Select
 
@@ -23,11 +21,14 @@ def job_list_is_live_with_filters_in_the_url(cluster, browser):
     browser.click(f"{row} button", "Cancel")
     browser.until_text("canceled", row)
     browser.click(f"{row} button", "Retry")
-    until("the new one", lambda: len(browser.all("tbody tr")) == 2)
-    again = browser.js("return document.querySelector('tbody tr').dataset.key")
-    browser.click("summary", "any")
-    browser.click("input[name=status][value=cancel]")
-    until("the canceled one alone", lambda: [it.get_attribute("data-key") for it in browser.all("tbody tr")] == [job])
+    again = until("the retry", lambda: cluster.call("GET", f"/jobs/{job}").get("retriedByID"))
+    keys = lambda: browser.js("return [...document.querySelectorAll('tbody tr')].map((it) => it.dataset.key)")
+    until("one row for the work", lambda: keys() == [again])
+    browser.click("button", "Filters")
+    browser.click("[name=tries]")
+    until("both tries", lambda: keys() == [again, job])
+    browser.click(".tabs a", "Canceled")
+    until("the canceled one alone", lambda: keys() == [job])
     assert "status=cancel" in browser.path()
     cluster.call("POST", f"/jobs/{again}/cancel")
 
@@ -40,6 +41,7 @@ def jobs_are_filtered_by_action_worker_and_time(cluster, browser):
     browser.sign_in(cluster.url(0), cluster.secrets["viewer"])
     browser.find("tbody tr")
     shown = lambda selector: browser.js("return [...document.querySelectorAll(arguments[0])].map((it) => it.textContent)", selector)
+    browser.click("button", "Filters")
     browser.find("[name=action]").send_keys("say", Keys.ENTER)
     until("its jobs alone", lambda: set(shown("td.what b")) == {"say"} and "action=say" in browser.path())
     browser.find("[name=worker]").send_keys(on, Keys.ENTER)
@@ -63,7 +65,7 @@ def waiting_job_shows_its_wait_reason(cluster, browser):
     browser.sign_in(cluster.url(0), cluster.secrets["viewer"])
     browser.until_text("no live worker has the capacity gold: 1", f"tr[data-key='{job}']")
     browser.go(f"{cluster.url(0)}/jobs/{job}")
-    browser.until_text("no live worker has the capacity gold: 1", ".facts")
+    browser.until_text("no live worker has the capacity gold: 1", "#outcome")
     cluster.call("POST", f"/jobs/{job}/cancel")
 
 
@@ -111,7 +113,6 @@ def long_job_list_is_paged_and_sorted(cluster, browser):
     until("the first page of them", lambda: keys() == oldest[:25])
     browser.axe("the oldest first")
     # A narrow window hides that column, so the form offers the sort order.
-    assert not browser.find("select[name=order]").is_displayed()
     browser.look(390)
     assert not browser.find("[data-name=scheduledAt]").is_displayed()
     browser.click("button", "Filters")
@@ -119,7 +120,7 @@ def long_job_list_is_paged_and_sorted(cluster, browser):
     assert order.first_selected_option.text == "oldest first"
     order.select_by_visible_text("newest first")
     until("the newest of all first", lambda: keys() == seen[0])
-    assert "order=" not in browser.path(), browser.path()
+    assert "order=oldest" not in browser.path(), browser.path()
     browser.click("button.sort", "Action")
     until("the rows of the page to be sorted", lambda: "sort=action" in browser.path())
     order.select_by_visible_text("oldest first")
@@ -180,7 +181,7 @@ def submit_form_uses_declared_parameters(cluster, browser):
     browser.find("select[name='p:pause']")
     browser.fill("[name='p:lines']", "0")
     browser.click("dialog button.primary", "Submit")
-    browser.until_text("parameters.lines", "dialog .problem")
+    browser.until_text("lines: ", "dialog .problem")
     assert browser.find("[name='p:lines']").get_attribute("aria-invalid") == "true"
     browser.shot("submit-refused")
     browser.fill("[name='p:lines']", "12")
@@ -206,9 +207,9 @@ def job_page_shows_attempts_parent_and_retries(cluster, browser):
     browser.sign_in(cluster.url(0), cluster.secrets["operator"], f"/jobs/{job}")
     browser.until_text("exit 3")
     browser.until_text("this cannot work", ".log")
-    browser.until_text("Retried by", ".facts")
+    browser.until_text("try 1 of 2", "#outcome")
     assert browser.has(".rail .bar.bad")
-    link = browser.js("return [...document.querySelectorAll('.facts dt')].find((it) => it.textContent === 'Retried by').nextElementSibling.querySelector('a').pathname")
+    link = browser.js("return document.querySelector('[data-name=latest]').pathname")
     browser.go(cluster.url(0) + link)
     browser.until_text("Retry of", ".facts")
     browser.click(".title button", "Delete")
@@ -227,7 +228,7 @@ def bulk_operation_shows_a_count_first(cluster, browser):
     browser.axe("the dialog of a bulk")
     browser.shot("bulk")
     browser.click("dialog button.danger", "Cancel 30")
-    browser.until_text("30 done", "dialog")
+    browser.until_text("30 jobs canceled", "dialog")
     for job in jobs:
         assert cluster.call("GET", f"/jobs/{job}")["status"] == "cancel"
 
@@ -258,6 +259,7 @@ def workers_can_be_inspected_drained_and_resumed(cluster, browser):
     browser.until_text("of 7", card)
     cluster.call("POST", f"/workers/{worker}/capacity", {"capacityMap": {"scan": 2, "memory": 4}})
     browser.click("nav a", "Queues")
+    browser.click("button", "idle queues")
     browser.click("tr[data-key=flood] button", "Pause")
     browser.fill("dialog [name=reason]", "no room")
     browser.click("dialog button.primary", "Pause")
@@ -281,7 +283,7 @@ def cron_can_be_created_paused_and_run(cluster, browser):
     has_one = any(it["action"] == "noop" for it in cluster.call("GET", "/crons")["crons"])
     browser.click("dialog button.primary")
     if has_one:
-        browser.click("button", "Replace")
+        browser.click("button", "Replace it")
     row = "tr[data-key=noop]"
     until("its row", lambda: browser.has(row) and browser.has(".strip a[href='/crons/noop']"))
     until("a tick", lambda: cluster.call("GET", "/crons/noop")["fired"] > 0)
@@ -302,9 +304,7 @@ def cron_page_shows_run_history_and_allows_edits(cluster, browser):
     made = cluster.call("POST", "/crons", cron)
     browser.sign_in(cluster.url(0), cluster.secrets["operator"], "/crons/sleep")
     browser.until_text("the previous job was unfinished", "main tbody:has(tr)")
-    late = browser.js("return document.querySelector('main tbody tr td:nth-child(4)').textContent")
-    assert re.fullmatch(r"\d+ ms|[\d.]+ s", late), late
-    browser.until_text("skip the new run", "[aria-label='Schedule details']")
+    browser.until_text("the next is skipped", "[aria-label='Schedule details']")
     browser.axe("the history of a cron")
     browser.shot("cron-history")
     browser.click(".title button", "Edit")
@@ -345,7 +345,7 @@ def admin_manages_retention_tokens_and_audit_log(cluster, browser):
     browser.find("#retention-title")
     browser.fill("[name=age]", "nonsense")
     browser.click("button", "Save")
-    browser.until_text("jobHistoryMaxAge", ".problem")
+    browser.until_text("Maximum age: expected", ".problem")
     browser.fill("[name=age]", "720h")
     browser.click("button", "Save")
     until("the setting", lambda: cluster.call("GET", "/meta/settings")["jobHistoryMaxAge"] == "720h")
@@ -359,9 +359,14 @@ def admin_manages_retention_tokens_and_audit_log(cluster, browser):
     browser.click("button[aria-label$='of carol']")
     browser.click("dialog button.danger")
     until("it to be gone", lambda: not browser.has("button[aria-label$='of carol']"))
-    browser.click("button", "Search")
-    browser.until_text("CreateToken", "#main")
-    browser.until_text("RevokeToken", "#main")
+    browser.until_text("Create token", ".audit")
+    browser.until_text("Revoke token", ".audit")
+    # A change by another client appears by itself, and its long name leaves the result in view.
+    name = "a" * 64
+    cluster.call("POST", "/declarations", {"text": f'set = "{name}"\n' + "".join(f'actions.{name}{n}.shell = "true"\n' for n in range(6))})
+    browser.until_text(name, ".audit")
+    assert browser.js("const it = document.querySelector('.audit').parentElement; return it.scrollWidth <= it.clientWidth")
+    cluster.call("POST", "/declarations", {"text": f'set = "{name}"', "prune": True})
     browser.fill("[aria-label='Filter the audit log'] [name=user]", "nobody")
     browser.click("button", "Search")
     browser.until_text("No record matches", "#main")

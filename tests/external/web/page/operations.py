@@ -10,7 +10,7 @@ from cluster import IDS, Cluster, until
 
 def cancel_and_retry_affect_only_selected_rows(cluster, browser):
     waits = [cluster.submit("sleep", parameters={"seconds": "300", "batch": "choice"}, capacityMap={"gold": 1}) for _ in range(3)]
-    done = cluster.submit("noop", parameters={"batch": "choice"}, scheduledAt="2099-01-01T00:00:00Z")
+    done = cluster.submit("noop", parameters={"batch": "choice"}, capacityMap={"gold": 1})
     cluster.call("POST", f"/jobs/{done}/cancel")
     browser.sign_in(cluster.url(0), cluster.secrets["operator"], "/jobs?text=choice")
     until("all four", lambda: len(browser.all("tbody tr")) == 4)
@@ -39,14 +39,15 @@ def cancel_and_retry_affect_only_selected_rows(cluster, browser):
     browser.click(f"tr[data-key='{done}'] [data-name=pick]")
     browser.click(".chosen button", "Retry 1")
     browser.click("dialog button.primary")
-    until("its retry", lambda: cluster.call("GET", f"/jobs/{done}").get("retriedByID"))
+    retry = until("its retry", lambda: cluster.call("GET", f"/jobs/{done}").get("retriedByID"))
     # Select all, then none.
-    until("its row", lambda: len(browser.all("tbody tr")) == 5)
+    browser.find(f"tr[data-key='{retry}']")
     browser.click("thead [data-name=all]")
-    browser.until_text("5 selected", ".chosen:not([hidden])")
+    browser.until_text("4 selected", ".chosen:not([hidden])")
     browser.click(".chosen button", "Clear selection")
     until("no box to be ticked", lambda: browser.js(ticked) == 0 and not browser.has(".chosen:not([hidden])"))
-    cluster.call("POST", f"/jobs/{waits[2]}/cancel")
+    for job in (waits[2], retry):
+        cluster.call("POST", f"/jobs/{job}/cancel")
 
 
 def parent_and_child_jobs_link_to_each_other(cluster, browser):
@@ -61,8 +62,8 @@ def parent_and_child_jobs_link_to_each_other(cluster, browser):
     # An old bookmark, from before the list had its own URL.
     browser.go(f"{cluster.url(0)}/?parent={parent}")
     until("its children alone", lambda: len(browser.all("tbody tr")) == 3)
-    browser.until_text(f"Children of {parent[:13]} only")
-    browser.click("button", "All jobs")
+    browser.until_text(f"children of {parent[:13]}")
+    browser.click("button", "Clear")
     until("all", lambda: len(browser.all("tbody tr")) > 3 and "parent" not in browser.path())
 
 

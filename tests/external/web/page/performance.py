@@ -22,7 +22,7 @@ OWN = "other"
 def total_asset_size_is_small(cluster, browser):
     paints, total = [], 0
     browser.private_window()
-    for place in ["/", "/jobs", "/jobs/x", "/queues", "/alarms", "/crons", "/actions", "/declare", "/workers", "/cluster", "/settings"]:
+    for place in ["/", "/jobs", "/jobs/x", "/queues", "/alarms", "/crons", "/crons/x", "/actions", "/sets", "/declare", "/workers", "/cluster", "/settings"]:
         browser.sign_in(cluster.url(0), cluster.secrets["viewer"], place)
         paints.append(until("a paint", lambda: browser.js("return performance.getEntriesByName('first-contentful-paint')[0]?.startTime")))
         until("its scripts", lambda: browser.has("main h1"))

@@ -6,7 +6,12 @@ from selenium.webdriver.common.keys import Keys
 
 from cluster import IS_LONG, until
 
-PAGES = {"jobs": "/jobs", "queues": "/queues", "crons": "/crons", "actions": "/actions", "workers": "/workers", "cluster": "/cluster", "settings": "/settings"}
+PAGES = {"jobs": "/jobs", "queues": "/queues", "crons": "/crons", "actions": "/actions", "sets": "/sets", "workers": "/workers", "cluster": "/cluster", "settings": "/settings"}
+OVERLAPS = """
+    const all = [...document.querySelectorAll(".brand, .top nav, .who > *")].map((it) => [it.textContent, it.getBoundingClientRect()]);
+    const overlap = (a, b) => Math.min(a.right, b.right) - Math.max(a.left, b.left) > 1 && Math.min(a.bottom, b.bottom) - Math.max(a.top, b.top) > 1;
+    return all.filter(([, a]) => all.some(([, b]) => a !== b && overlap(a, b))).map(([text]) => text);
+"""
 
 
 def keyboard_sign_in_lasts_until_token_is_revoked(cluster, browser):
@@ -35,7 +40,7 @@ def viewer_sees_no_forbidden_controls(cluster, browser):
     job = cluster.submit("sleep", parameters={"seconds": "300"})
     cluster.until_status(job, "running")
     for role, offered, hidden in [
-        ("viewer", [], ["New action", "Edit action", "Remove", "Preview changes", "Submit a job", "All matching jobs", "Cancel", "Drain", "Capacity", "Pause", "Run now", "Edit", "New schedule", "Invite", "Make leader", "Save", "New token", "Revoke"]),
+        ("viewer", [], ["New action", "New set", "Edit action", "Remove", "Preview changes", "Submit a job", "All matching jobs", "Cancel", "Drain", "Capacity", "Pause", "Run now", "Edit", "New schedule", "Invite", "Make leader", "Save", "New token", "Revoke"]),
         ("operator", ["Submit a job", "All matching jobs", "Cancel", "Drain", "Capacity", "Pause", "Run now", "Edit", "New schedule"], ["New action", "Edit action", "Remove", "Preview changes", "Invite", "Make leader", "Save", "New token", "Revoke"]),
         ("admin", ["New action", "Edit action", "Remove", "Preview changes", "Submit a job", "Cancel", "Drain", "Run now", "Invite", "Make leader", "Save", "New token", "Revoke"], []),
     ]:
@@ -76,7 +81,7 @@ def declare(cluster):
 
 def drawn(browser, place):
     """Waits until a page has loaded its data."""
-    selector = {"/jobs": "tbody tr", "/queues": "tbody tr", "/crons": "tbody tr", "/actions": "tbody tr", "/declare": "#main .title ~ *", "/workers": ".worker", "/cluster": "tbody tr", "/settings": ".stack:not(:has(> [hidden]))"}.get(place, ".facts dd")
+    selector = {"/jobs": "tbody tr", "/queues": "tbody tr", "/crons": "tbody tr", "/actions": "tbody tr", "/sets": "tbody tr", "/declare": "#main .title ~ *", "/workers": ".worker", "/cluster": "tbody tr", "/settings": ".stack:not(:has(> [hidden]))"}.get(place, ".facts dd")
     browser.find(selector)
 
 
@@ -88,6 +93,7 @@ def fit(browser, name):
         browser.axe(kind)
         wide = browser.js("return document.documentElement.scrollWidth - innerWidth")
         assert wide <= 0, f"{kind} is {wide} pixels too wide"
+        assert not (overlaps := browser.js(OVERLAPS)), f"the header of {kind} prints over itself: {overlaps}"
         # Reset the view, which axe may have moved.
         browser.js("scrollTo(0, 0); for (const it of document.querySelectorAll('.scroll')) it.scrollLeft = 0")
         browser.shot(kind)

@@ -27,7 +27,7 @@ review = {{ approval = {{ timeout = "1h" }} }}
 load = {{ action = "TEAM-load", after = ["review"] }}
 """
 # Buttons that change nothing in the cluster.
-HARMLESS = ".sort, .pages *, .filters *, .output *"
+HARMLESS = ".sort, .pages *, .filters *, .search *, .said *, .output *"
 
 
 def team_pages(team: str, job: str) -> dict[str, str]:
@@ -95,9 +95,10 @@ def an_admin_sees_one_team(cluster: Cluster, browser: Browser, jobs: dict[str, s
     assert browser.text("#role") == "admin in amber"
     pages = {
         "/": "main:has(.day-list .pill) .needs .error-line code",
-        "/jobs": ".counts li",
+        "/jobs": ".tabs b",
         "/crons": ".strip",
         "/actions": ".outcomes",
+        "/sets": "[data-key=amber-set]",
         "/alarms": "[data-key=amber-check]",
         "/workers": ".lane .datum",
         "/cluster": "tbody tr",

@@ -116,6 +116,8 @@ def the_grid_of_a_workflow_is_live_and_a_viewer_cannot_approve(cluster: Cluster,
     cluster.call("POST", f"/jobs/{canceled}/cancel?force=true")
     browser.sign_in(cluster.url(0), cluster.secrets["viewer"], "/actions/etl")
     browser.find(f"#runs th[data-key='{canceled}'] .is-canceled")
+    browser.until_text("for each item", "#workflow .node[data-key=export]")
+    assert len(browser.all("#workflow .node")) == 7 and browser.has("#workflow path.conditional")
     assert "no worker" not in browser.text("main")
     browser.shot("workflow")
 
@@ -155,7 +157,7 @@ def a_workflow_is_backfilled_and_shows_its_failed_item(cluster: Cluster, browser
         browser.js(f"document.querySelector('dialog [name={name}]').value = '{day}'")
     browser.click("dialog[open] button", "Preview")
     browser.click("dialog[open] button", "Start backfill")
-    browser.until_text("3 of 3 ticks", "main")
+    browser.until_text("3 of 3 runs", "main")
     headings = "return [...document.querySelectorAll('#runs thead th + th')].map((it) => it.textContent)"
     until("the days in order", lambda: browser.js(headings) == ["2020-01-01✓", "2020-02-01✕", "2020-03-01✓"])
     until("a row for each run", lambda: browser.text("[aria-label=History]").count("backfill") == 3)

@@ -20,6 +20,7 @@ pub(crate) async fn run(caller: &Caller, command: RevisionCommand) -> anyhow::Re
             let request = v0::ListRevisionsRequest {
                 set: set.unwrap_or_default(),
                 action: action.unwrap_or_default(),
+                latest: false,
             };
             let all = caller.client.list_revisions(request).await?;
             caller.printer.list("revisions", &all, "no revisions", list)?;

@@ -131,7 +131,7 @@ impl CronPolicy {
 
     /// Adds the cron's jitter to a tick. The offset is fixed for each cron, so the intervals
     /// between ticks still match the schedule.
-    pub(super) fn with_jitter(&self, hash: impl FnOnce() -> u64, tick: Timestamp) -> Timestamp {
+    pub fn with_jitter(&self, hash: impl FnOnce() -> u64, tick: Timestamp) -> Timestamp {
         match self.jitter.as_ref().map_or(0, |jitter| jitter.span().as_ms()) {
             0 => tick,
             jitter_ms => {

@@ -57,6 +57,8 @@ pub struct Filter {
     pub repairs: BTreeMap<CronId, Arc<Cron>>,
     /// Only jobs that do not send a notifier's mail or call its webhook.
     pub is_without_notifications: bool,
+    /// Only jobs that have no retry.
+    pub is_latest_try: bool,
     /// Only jobs whose [`Job::sequence`] is at most this.
     pub created_up_to: Option<u64>,
 }
@@ -89,6 +91,7 @@ impl Filter {
             && !(self.is_held && job.is_finished())
             && self.matches_error(job)
             && !(self.is_without_notifications && job.spec.action.starts_with(SENDER_PREFIX))
+            && !(self.is_latest_try && job.extra().retried_by.is_some())
             && self.created_up_to.is_none_or(|last| job.sequence <= last)
     }
 

@@ -3,7 +3,7 @@
 //! A revision holds its whole set as a jobs file, so a rollback is an ordinary apply of that file, with all its checks.
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use stint_consensus::{RevisionBody, shorten};
 use stint_core::limits::{REVISION_ACTIONS_BYTES_MAX, REVISION_SUMMARY_BYTES_MAX};
@@ -40,8 +40,17 @@ impl Api {
         });
         let has_action = !action.is_empty();
         let is_visible = self.revisions_in(caller.view().clone());
+        let latest: Option<BTreeMap<_, _>> = request.latest.then(|| {
+            self.replica.with_state(|state| {
+                state.revised_sets().map(|set| (set.clone(), state.revision_of_set(set))).collect()
+            })
+        });
         let is_wanted = move |it: &Revision| {
-            is_visible(it) && !(has_action && it.note.actions.is_disjoint(&ids))
+            is_visible(it)
+                && !(has_action && it.note.actions.is_disjoint(&ids))
+                && latest
+                    .as_ref()
+                    .is_none_or(|all| all.get(&it.set).is_none_or(|last| it.number >= *last))
         };
         let found =
             self.replica.revisions(set, is_wanted).await.map_err(ApiError::from_read_error)?;

@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file stint/v0/failures.proto.
  */
 export const file_stint_v0_failures: GenFile = /*@__PURE__*/
-  fileDesc("ChdzdGludC92MC9mYWlsdXJlcy5wcm90bxIIc3RpbnQudjAiTQoTTGlzdEZhaWx1cmVzUmVxdWVzdBIOCgZhY3Rpb24YASABKAkSCwoDdGFnGAIgASgJEgsKA3NldBgDIAEoCRIMCgR1c2VzGAQgASgJIm4KFExpc3RGYWlsdXJlc1Jlc3BvbnNlEiYKBmdyb3VwcxgBIAMoCzIWLnN0aW50LnYwLkZhaWx1cmVHcm91cBINCgV0b3RhbBgCIAEoBBIOCgZjYXVzZXMYAyABKAQSDwoHcmVtb3ZlZBgEIAEoBCK4AgoMRmFpbHVyZUdyb3VwEg0KBWNhdXNlGAEgASgJEhIKCmVycm9yX2xpbmUYAiABKAkSDQoFY291bnQYAyABKAQSNAoHYWN0aW9ucxgEIAMoCzIjLnN0aW50LnYwLkZhaWx1cmVHcm91cC5BY3Rpb25zRW50cnkSFAoMYWN0aW9uX2NvdW50GAUgASgEEikKBXNpbmNlGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIqCgZsYXRlc3QYByABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiMKBmpvYl9pZBgIIAEoCUIMoqgmCBoGSm9iLmlkUgVqb2JJRBouCgxBY3Rpb25zRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgEOgI4ASIfChFEaXNtaXNzSm9iUmVxdWVzdBIKCgJpZBgBIAEoCSIUChJEaXNtaXNzSm9iUmVzcG9uc2UyrAEKCEZhaWx1cmVzElIKDExpc3RGYWlsdXJlcxIdLnN0aW50LnYwLkxpc3RGYWlsdXJlc1JlcXVlc3QaHi5zdGludC52MC5MaXN0RmFpbHVyZXNSZXNwb25zZSIDkAIBEkwKCkRpc21pc3NKb2ISGy5zdGludC52MC5EaXNtaXNzSm9iUmVxdWVzdBocLnN0aW50LnYwLkRpc21pc3NKb2JSZXNwb25zZSIDkAICQkNCEkZhaWx1cmVzT3V0ZXJDbGFzc1otZ2l0aHViLmNvbS9zdGludC9zdGludC9wcm90by9zdGludC92MDtzdGludHYwYgZwcm90bzM", [file_google_protobuf_timestamp, file_stint_v0_jobs]);
+  fileDesc("ChdzdGludC92MC9mYWlsdXJlcy5wcm90bxIIc3RpbnQudjAihwEKE0xpc3RGYWlsdXJlc1JlcXVlc3QSDgoGYWN0aW9uGAEgASgJEgsKA3RhZxgCIAEoCRILCgNzZXQYAyABKAkSDAoEdXNlcxgEIAEoCRImCgVjYXVzZRgFIAEoCUIXoqgmEyoRXihbMC05YS1mXXsxMn0pPyQSEAoIdmFyaWFudHMYBiABKAgibgoUTGlzdEZhaWx1cmVzUmVzcG9uc2USJgoGZ3JvdXBzGAEgAygLMhYuc3RpbnQudjAuRmFpbHVyZUdyb3VwEg0KBXRvdGFsGAIgASgEEg4KBmNhdXNlcxgDIAEoBBIPCgdyZW1vdmVkGAQgASgEIu4CCgxGYWlsdXJlR3JvdXASDQoFY2F1c2UYASABKAkSEgoKZXJyb3JfbGluZRgCIAEoCRINCgVjb3VudBgDIAEoBBI0CgdhY3Rpb25zGAQgAygLMiMuc3RpbnQudjAuRmFpbHVyZUdyb3VwLkFjdGlvbnNFbnRyeRIUCgxhY3Rpb25fY291bnQYBSABKAQSKQoFc2luY2UYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEioKBmxhdGVzdBgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASIwoGam9iX2lkGAggASgJQgyiqCYIGgZKb2IuaWRSBWpvYklEEjQKCHZhcmlhbnRzGAkgAygLMhguc3RpbnQudjAuRmFpbHVyZVZhcmlhbnRCCKKoJgQIAWAIGi4KDEFjdGlvbnNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAQ6AjgBIjMKDkZhaWx1cmVWYXJpYW50EhIKCmVycm9yX2xpbmUYASABKAkSDQoFY291bnQYAiABKAQiHwoRRGlzbWlzc0pvYlJlcXVlc3QSCgoCaWQYASABKAkiFAoSRGlzbWlzc0pvYlJlc3BvbnNlMqwBCghGYWlsdXJlcxJSCgxMaXN0RmFpbHVyZXMSHS5zdGludC52MC5MaXN0RmFpbHVyZXNSZXF1ZXN0Gh4uc3RpbnQudjAuTGlzdEZhaWx1cmVzUmVzcG9uc2UiA5ACARJMCgpEaXNtaXNzSm9iEhsuc3RpbnQudjAuRGlzbWlzc0pvYlJlcXVlc3QaHC5zdGludC52MC5EaXNtaXNzSm9iUmVzcG9uc2UiA5ACAkJDQhJGYWlsdXJlc091dGVyQ2xhc3NaLWdpdGh1Yi5jb20vc3RpbnQvc3RpbnQvcHJvdG8vc3RpbnQvdjA7c3RpbnR2MGIGcHJvdG8z", [file_google_protobuf_timestamp, file_stint_v0_jobs]);
 
 /**
  * @generated from message stint.v0.ListFailuresRequest
@@ -48,6 +48,20 @@ export type ListFailuresRequest = Message<"stint.v0.ListFailuresRequest"> & {
    * @generated from field: string uses = 4;
    */
   uses: string;
+
+  /**
+   * Only the group with this id.
+   *
+   * @generated from field: string cause = 5;
+   */
+  cause: string;
+
+  /**
+   * Adds the `variants` of each group, for which it reads up to 5,000 jobs.
+   *
+   * @generated from field: bool variants = 6;
+   */
+  variants: boolean;
 };
 
 /**
@@ -159,6 +173,13 @@ export type FailureGroup = Message<"stint.v0.FailureGroup"> & {
    * @generated from field: string job_id = 8 [json_name = "jobID"];
    */
   jobId: string;
+
+  /**
+   * The most frequent error lines, if they were requested. In a large group they cover only the latest jobs.
+   *
+   * @generated from field: repeated stint.v0.FailureVariant variants = 9;
+   */
+  variants: FailureVariant[];
 };
 
 /**
@@ -167,6 +188,34 @@ export type FailureGroup = Message<"stint.v0.FailureGroup"> & {
  */
 export const FailureGroupSchema: GenMessage<FailureGroup> = /*@__PURE__*/
   messageDesc(file_stint_v0_failures, 2);
+
+/**
+ * The jobs of a group that have the same error line.
+ *
+ * @generated from message stint.v0.FailureVariant
+ */
+export type FailureVariant = Message<"stint.v0.FailureVariant"> & {
+  /**
+   * The line, with … for each word that has more than eight values in the group, such as an id.
+   *
+   * @generated from field: string error_line = 1;
+   */
+  errorLine: string;
+
+  /**
+   * The number of jobs.
+   *
+   * @generated from field: uint64 count = 2;
+   */
+  count: bigint;
+};
+
+/**
+ * Describes the message stint.v0.FailureVariant.
+ * Use `create(FailureVariantSchema)` to create a new message.
+ */
+export const FailureVariantSchema: GenMessage<FailureVariant> = /*@__PURE__*/
+  messageDesc(file_stint_v0_failures, 3);
 
 /**
  * @generated from message stint.v0.DismissJobRequest
@@ -183,7 +232,7 @@ export type DismissJobRequest = Message<"stint.v0.DismissJobRequest"> & {
  * Use `create(DismissJobRequestSchema)` to create a new message.
  */
 export const DismissJobRequestSchema: GenMessage<DismissJobRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_failures, 3);
+  messageDesc(file_stint_v0_failures, 4);
 
 /**
  * @generated from message stint.v0.DismissJobResponse
@@ -196,7 +245,7 @@ export type DismissJobResponse = Message<"stint.v0.DismissJobResponse"> & {
  * Use `create(DismissJobResponseSchema)` to create a new message.
  */
 export const DismissJobResponseSchema: GenMessage<DismissJobResponse> = /*@__PURE__*/
-  messageDesc(file_stint_v0_failures, 4);
+  messageDesc(file_stint_v0_failures, 5);
 
 /**
  * @generated from service stint.v0.Failures

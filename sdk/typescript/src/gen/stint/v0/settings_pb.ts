@@ -13,7 +13,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file stint/v0/settings.proto.
  */
 export const file_stint_v0_settings: GenFile = /*@__PURE__*/
-  fileDesc("ChdzdGludC92MC9zZXR0aW5ncy5wcm90bxIIc3RpbnQudjAi0QEKD0NsdXN0ZXJTZXR0aW5ncxImCh5qb2JfaGlzdG9yeV9jb21wYWN0aW9uX2VuYWJsZWQYASABKAgSGwoTam9iX2hpc3RvcnlfdG9fa2VlcBgCIAEoBBIjChNqb2JfaGlzdG9yeV9tYXhfYWdlGAMgASgJQgaiqCYCIAESLgoKcmVwbGljYV9pZBgEIAEoCUIPoqgmCxoJV29ya2VyLmlkUglyZXBsaWNhSUQSJAoUZm9yZ2V0X3dvcmtlcnNfYWZ0ZXIYBSABKAlCBqKoJgIgASIUChJHZXRTZXR0aW5nc1JlcXVlc3QitwIKFUNoYW5nZVNldHRpbmdzUmVxdWVzdBIrCh5qb2JfaGlzdG9yeV9jb21wYWN0aW9uX2VuYWJsZWQYASABKAhIAIgBARIwChNqb2JfaGlzdG9yeV90b19rZWVwGAIgASgEQg6iqCYKUP//////////f0gBiAEBEigKE2pvYl9oaXN0b3J5X21heF9hZ2UYAyABKAlCBqKoJgIgAUgCiAEBEikKFGZvcmdldF93b3JrZXJzX2FmdGVyGAUgASgJQgaiqCYCIAFIA4gBAUIhCh9fam9iX2hpc3RvcnlfY29tcGFjdGlvbl9lbmFibGVkQhYKFF9qb2JfaGlzdG9yeV90b19rZWVwQhYKFF9qb2JfaGlzdG9yeV9tYXhfYWdlQhcKFV9mb3JnZXRfd29ya2Vyc19hZnRlcjKqAQoIU2V0dGluZ3MSSwoLR2V0U2V0dGluZ3MSHC5zdGludC52MC5HZXRTZXR0aW5nc1JlcXVlc3QaGS5zdGludC52MC5DbHVzdGVyU2V0dGluZ3MiA5ACARJRCg5DaGFuZ2VTZXR0aW5ncxIfLnN0aW50LnYwLkNoYW5nZVNldHRpbmdzUmVxdWVzdBoZLnN0aW50LnYwLkNsdXN0ZXJTZXR0aW5ncyIDkAICQkNCElNldHRpbmdzT3V0ZXJDbGFzc1otZ2l0aHViLmNvbS9zdGludC9zdGludC9wcm90by9zdGludC92MDtzdGludHYwYgZwcm90bzM", [file_stint_v0_jobs]);
+  fileDesc("ChdzdGludC92MC9zZXR0aW5ncy5wcm90bxIIc3RpbnQudjAi6wEKD0NsdXN0ZXJTZXR0aW5ncxImCh5qb2JfaGlzdG9yeV9jb21wYWN0aW9uX2VuYWJsZWQYASABKAgSGwoTam9iX2hpc3RvcnlfdG9fa2VlcBgCIAEoBBIjChNqb2JfaGlzdG9yeV9tYXhfYWdlGAMgASgJQgaiqCYCIAESLgoKcmVwbGljYV9pZBgEIAEoCUIPoqgmCxoJV29ya2VyLmlkUglyZXBsaWNhSUQSJAoUZm9yZ2V0X3dvcmtlcnNfYWZ0ZXIYBSABKAlCBqKoJgIgARIYCgd2ZXJzaW9uGJADIAEoCUIGoqgmAggBIigKEkdldFNldHRpbmdzUmVxdWVzdBISCgl2ZXJzaW9uZWQYkAMgASgIIswCChVDaGFuZ2VTZXR0aW5nc1JlcXVlc3QSKwoeam9iX2hpc3RvcnlfY29tcGFjdGlvbl9lbmFibGVkGAEgASgISACIAQESMAoTam9iX2hpc3RvcnlfdG9fa2VlcBgCIAEoBEIOoqgmClD//////////39IAYgBARIoChNqb2JfaGlzdG9yeV9tYXhfYWdlGAMgASgJQgaiqCYCIAFIAogBARIpChRmb3JnZXRfd29ya2Vyc19hZnRlchgFIAEoCUIGoqgmAiABSAOIAQESEwoKaWZfdmVyc2lvbhiQAyABKAlCIQofX2pvYl9oaXN0b3J5X2NvbXBhY3Rpb25fZW5hYmxlZEIWChRfam9iX2hpc3RvcnlfdG9fa2VlcEIWChRfam9iX2hpc3RvcnlfbWF4X2FnZUIXChVfZm9yZ2V0X3dvcmtlcnNfYWZ0ZXIyqgEKCFNldHRpbmdzEksKC0dldFNldHRpbmdzEhwuc3RpbnQudjAuR2V0U2V0dGluZ3NSZXF1ZXN0Ghkuc3RpbnQudjAuQ2x1c3RlclNldHRpbmdzIgOQAgESUQoOQ2hhbmdlU2V0dGluZ3MSHy5zdGludC52MC5DaGFuZ2VTZXR0aW5nc1JlcXVlc3QaGS5zdGludC52MC5DbHVzdGVyU2V0dGluZ3MiA5ACAkJDQhJTZXR0aW5nc091dGVyQ2xhc3NaLWdpdGh1Yi5jb20vc3RpbnQvc3RpbnQvcHJvdG8vc3RpbnQvdjA7c3RpbnR2MGIGcHJvdG8z", [file_stint_v0_jobs]);
 
 /**
  * Cluster-wide settings.
@@ -55,6 +55,13 @@ export type ClusterSettings = Message<"stint.v0.ClusterSettings"> & {
    * @generated from field: string forget_workers_after = 5;
    */
   forgetWorkersAfter: string;
+
+  /**
+   * A value for `ifVersion`, which changes with any setting. Only if it was requested with `versioned`. Beyond v0.
+   *
+   * @generated from field: string version = 400;
+   */
+  version: string;
 };
 
 /**
@@ -68,6 +75,12 @@ export const ClusterSettingsSchema: GenMessage<ClusterSettings> = /*@__PURE__*/
  * @generated from message stint.v0.GetSettingsRequest
  */
 export type GetSettingsRequest = Message<"stint.v0.GetSettingsRequest"> & {
+  /**
+   * Adds `version` to the settings. Beyond v0.
+   *
+   * @generated from field: bool versioned = 400;
+   */
+  versioned: boolean;
 };
 
 /**
@@ -106,6 +119,13 @@ export type ChangeSettingsRequest = Message<"stint.v0.ChangeSettingsRequest"> & 
    * @generated from field: optional string forget_workers_after = 5;
    */
   forgetWorkersAfter?: string | undefined;
+
+  /**
+   * Makes the call a conflict unless this is still the `version` of the settings. Beyond v0.
+   *
+   * @generated from field: string if_version = 400;
+   */
+  ifVersion: string;
 };
 
 /**
