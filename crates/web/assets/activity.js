@@ -102,7 +102,7 @@ export function activity() {
     const all = [
       figure("Running", "/jobs?status=running,cancel_request", number(now.running), busy.length === 1 ? busy[0].action : busy.length > 1 && counted(busy.length, "action")),
       figure("Waiting", "/queues", number(now.due), backlogs.length === 1 ? backlogs[0].action : backlogs.length > 1 && `${number(backlogs[0].due)} of ${backlogs[0].action}`, kind),
-      figure("Oldest wait", `/queues${query({ text: oldest?.action })}`, oldest ? ago(oldest.oldestDue) : "none", oldest && `${oldest.action}: ${oldest.limitedBy}`, kind),
+      figure("Oldest wait", `/queues${query({ text: oldest?.action })}`, oldest ? ago(oldest.oldestDue) : "none", oldest && (oldest.limitedBy?.includes(oldest.action) ? oldest.limitedBy : `${oldest.action}: ${oldest.limitedBy}`), kind),
       figure("Finished a minute", "/jobs", number(Math.round(sum("completionsPerMinute"))), ""),
     ];
     const state = all.map((it) => it.outerHTML).join();

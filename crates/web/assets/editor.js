@@ -11,6 +11,8 @@ import { sited } from "./site.js";
  */
 
 const COLOR_AFTER_MS = 40;
+// The list below the editor has the whole message.
+const NOTE_CHARS_MAX = 120;
 // The replica's limit. A longer text has no colors.
 const COLORED_BYTES_MAX = 128 * 1024;
 
@@ -50,7 +52,7 @@ function drawLine(text, tokens, marks) {
     const kind = tokens.find(([start, end]) => start <= from && from < end)?.[2];
     return h(["span", kind && `is-${kind}`, from >= wrongFrom && "wrong"].filter(Boolean).join("."), text.slice(from, edges[place + 1]));
   });
-  return h(marks.length ? "div.has-error" : "div", parts, marks.length > 0 && h("em", marks.map((it) => it.words).join("; ")));
+  return h(marks.length ? "div.has-error" : "div", parts, marks.length > 0 && h("em", marks.map((it) => it.words.split("; ")[0].slice(0, NOTE_CHARS_MAX)).join("; ")));
 }
 
 /**

@@ -37,7 +37,7 @@ export function drawDetails(card, job) {
       job.action.startsWith(SENDER_PREFIX) ? [fact("Notifier", h("a", { href: "/alarms" }, job.action.slice(SENDER_PREFIX.length))), fact("About job", link(job.parameters?.job))]
         : job.role !== "approval" && job.role !== "wait" && fact("Action", h("a", { href: `/actions/${encodeURIComponent(job.action)}` }, job.action)),
       fact("Schedule", job.cronID && h("a", { href: `/crons/${encodeURIComponent(job.action)}?id=${job.cronID}` }, job.action), job.cronTick && [", due at ", time(job.cronTick)]),
-      fact("For the day", job.scheduledDate && `${job.scheduledDate}${job.backfill ? " (backfill)" : ""}`),
+      fact("For the day", (job.cronID || job.runID) && job.scheduledDate && `${job.scheduledDate}${job.backfill ? " (backfill)" : ""}`),
       fact("Scheduled", time(job.scheduledAt)), fact("Last updated", time(job.lastUpdated)), fact("Expires", job.expiresAt && time(job.expiresAt)),
       fact("Submitted by", job.submitter, link(job.submittedByID)), fact("Parent", job.parentID !== job.runID && link(job.parentID)),
       fact("After", job.after?.map((it) => [link(it), " "])), fact("When", job.when),

@@ -118,7 +118,7 @@ export function filterForm(change) {
   const field = (label, input) => h("label.field", h("span", label), input);
   /** @type {(name: string, options: string[][]) => HTMLElement} */
   const select = (name, options) => h("select", { name }, options.map(([value, text = value]) => h("option", { value }, text)));
-  const search = h("input", { name: "text", type: "search", maxlength: 256, autocomplete: "off", spellcheck: "false", "data-search": "", "aria-label": "Search jobs", placeholder: "Job ID, part of an action's name, or name=value" });
+  const search = h("input", { name: "text", type: "search", maxlength: 256, autocomplete: "off", spellcheck: "false", "data-search": "", "aria-label": "Search jobs", placeholder: "Job ID, action or name=value" });
   const further = h("div.filters", { id: "further", hidden: true },
     FIELDS.map(([name, label, props]) => field(label, h("input", { name, size: 10, autocomplete: "off", ...props }))),
     field("Rows", select("limit", SIZES.map((it) => [it]))), field("Order", select("order", [["newest", "newest first"], ["oldest", "oldest first"]])),

@@ -34,7 +34,7 @@ fill(document.getElementById("main"), h("div.title", h("h1", "Queues"), summary)
  */
 function rank(it) {
   if (it.due > 0) return -1 - Math.floor(Math.log2(it.due));
-  return [it.paused || it.maintenance, it.unresolved, it.running || it.completionsPerMinute, it.scheduled, true].findIndex(Boolean);
+  return [it.paused || it.maintenance, it.unresolved, it.running, it.scheduled, it.completionsPerMinute, true].findIndex(Boolean);
 }
 
 /** @param {Queue} it */

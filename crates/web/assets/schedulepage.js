@@ -48,9 +48,9 @@ let gridFilter;
 let drawn = "";
 
 fill(undone, h("h2", "Not done"), undoneRows, undoneRest);
-fill(main, title, h("div.stack", h("div.halves", next, undone), backfill,
+fill(main, title, h("div.stack", h("div.halves", next, undone),
   h("section.card", { "aria-labelledby": "history-title" }, h("div.card-head", h("h2", { id: "history-title" }, "History"), zoneNote), table, none),
-  grid.element, chart.element, details));
+  backfill, grid.element, chart.element, details));
 
 /** @returns {Promise<Cron | undefined>} */
 async function find() {

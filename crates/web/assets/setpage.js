@@ -62,7 +62,7 @@ function marksOf({ message, detail }) {
   const positions = detail?.positions?.split(",") ?? [];
   return message.split("\n").map((said, place) => {
     const [line, column] = (positions[place] ?? "0:0").split(":").map(Number);
-    return { line, column, words: said.replace(/^text(:\d+:\d+)?: /i, "") };
+    return { line, column, words: said.replace(/^text(:\d+:\d+)?: /i, "").replace(/(?<=\?\)); expected one of .*/, "") };
   });
 }
 

@@ -10,8 +10,9 @@ import { plain } from "./messages.js";
  * @typedef {{cause: string, errorLine: string, count: number, variants?: Variant[]}} Group
  */
 
-// The replica reads the jobs of a group to count its variants, so a growing group is counted only this often.
-const RECOUNT_MS = 10000;
+// The replica reads the jobs of a group to count its variants, so a large group that grows is counted less often.
+const RECOUNT_MS_PER_JOB = 2;
+const RECOUNT_MS_MAX = 10000;
 
 /** @type {Map<string, {count: number, until: number, group: Promise<Group | undefined>}>} */
 const cache = new Map();
@@ -34,8 +35,8 @@ const distinctPart = (variant, all) => variant.errorLine.split("…").sort((a, b
  * @param {Group} group
  */
 export function errorLines({ errorLine, count, variants = [] }) {
-  if (variants.length < 2) return h("span.error-line", h("code", plain(errorLine)));
   const rest = variants.reduce((left, it) => left - it.count, count);
+  if (variants.length < (rest > 0 ? 1 : 2)) return h("span.error-line", h("code", plain(errorLine)));
   return h("ul.error-line.variants", variants.map((it) => {
     const cause = distinctPart(it, variants);
     return h("li", h("code", h(cause ? "a" : "b", { href: cause && `/jobs${query({ cause })}` }, `${number(it.count)} ×`), ` ${plain(it.errorLine)}`));
@@ -51,7 +52,7 @@ export async function addVariants(groups) {
   await Promise.all(groups.filter((it) => it.count > 1).map(async (it) => {
     let known = cache.get(it.cause);
     if (!known || it.count < known.count || (it.count > known.count && Date.now() > known.until)) {
-      known = { count: it.count, until: Date.now() + RECOUNT_MS, group: loadGroup(it.cause).catch(() => void cache.delete(it.cause)) };
+      known = { count: it.count, until: Date.now() + Math.min(RECOUNT_MS_MAX, it.count * RECOUNT_MS_PER_JOB), group: loadGroup(it.cause).catch(() => void cache.delete(it.cause)) };
       cache.set(it.cause, known);
     }
     it.variants = (await known.group)?.variants;

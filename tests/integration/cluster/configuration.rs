@@ -58,6 +58,7 @@ fn configuration_is_replicated_and_survives_a_full_crash() {
         "nextRun": next_run, "missed": "one", "missedWindow": "10s", "overlap": "allow",
         "jitter": "", "isPaused": false, "fired": 0, "skipped": {}, "noRetries": false,
         "inWords": "at 03:54:57 every day", "isMissedAuto": true, "isOverlapAuto": true,
+        "version": json["version"],
     });
     assert_eq!(json, expected);
 

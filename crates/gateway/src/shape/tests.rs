@@ -169,7 +169,7 @@ static POLICY: CronPolicy = CronPolicy {
 /// The fields that stint adds after the documented ones.
 const EXTRA_FIELDS: &str = concat!(
     r#""missed":"one","missedWindow":"10s","overlap":"allow","jitter":"","#,
-    r#""isPaused":false,"fired":0,"skipped":{},"noRetries":false,"inWords":"at 03:54:57 every day"}"#
+    r#""isPaused":false,"fired":0,"skipped":{},"noRetries":false,"inWords":"at 03:54:57 every day","version":"1"}"#
 );
 
 fn license_update() -> JobSpec {
@@ -197,7 +197,8 @@ fn license_cron(next_run: Option<Timestamp>, time_zone: Option<&str>) -> v0::Cro
         next_run: Timestamp::ZERO,
         undecided: None,
     };
-    cron(&CronRuns::of(Arc::new(Cron::new(new, Generation::default())), next_run))
+    let runs = CronRuns::of(Arc::new(Cron::new(new, Generation::default())), next_run);
+    v0::Cron { version: "1".to_owned(), ..cron(&runs) }
 }
 
 #[test]

@@ -19,7 +19,7 @@ use crate::harness::TestCluster;
 /// The fields that follow the v0 ones in a cron with default options, before its first tick.
 const EXTRA_FIELDS: &str = "\"missed\":\"one\",\"missedWindow\":\"10s\",\"overlap\":\"allow\",\
     \"jitter\":\"\",\"isPaused\":false,\"fired\":0,\"skipped\":{},\"noRetries\":false,\
-    \"inWords\":\"at 03:54:57 every day\",\"isMissedAuto\":true,\"isOverlapAuto\":true}";
+    \"inWords\":\"at 03:54:57 every day\",\"isMissedAuto\":true,\"isOverlapAuto\":true";
 
 const DAY: Duration = Duration::from_hours(24);
 
@@ -56,10 +56,11 @@ async fn cron_lifecycle() {
         (3, 54, 57, 0)
     );
     assert!(next > before && next <= now() + DAY, "{next} is not the next 03:54:57");
+    let version = &cron["version"];
     let literal = format!(
         "{{\"id\":\"{id}\",\"action\":\"noop\",\"schedule\":\"57 54 3 * * *\",\"retries\":2,\
          \"capacityMap\":null,\"parameters\":null,\"deadline\":\"\",\"stopTimeout\":\"\",\
-         \"nextRun\":\"{}T03:54:57Z\",{EXTRA_FIELDS}",
+         \"nextRun\":\"{}T03:54:57Z\",{EXTRA_FIELDS},\"version\":{version}}}",
         next.date(),
     );
     assert_eq!(response.body, literal);
@@ -85,6 +86,7 @@ async fn cron_lifecycle() {
         "missed": "one", "missedWindow": "10s", "overlap": "allow", "jitter": "",
         "isPaused": false, "fired": 0, "skipped": {}, "noRetries": false,
         "inWords": "every 1 hour and 30 minutes", "isMissedAuto": true, "isOverlapAuto": true,
+        "version": second["version"],
     });
     assert_eq!(second, expected);
     assert_eq!(cluster.get("/api/v0/crons").await.json(), json!({"crons": [second]}));
@@ -281,7 +283,7 @@ async fn crons_match_on_both_protocols() {
         "nextRun": json["nextRun"], "timeZone": "Asia/Tokyo", "missed": "one",
         "missedWindow": "10s", "overlap": "allow", "jitter": "", "isPaused": false, "fired": 0,
         "skipped": {}, "noRetries": false, "inWords": "at 03:00 every day",
-        "isMissedAuto": true, "isOverlapAuto": true,
+        "isMissedAuto": true, "isOverlapAuto": true, "version": put.version,
     });
     assert_eq!(json, expected);
     let request = v0::DeleteCronRequest { action: "sleep".to_owned(), ..Default::default() };

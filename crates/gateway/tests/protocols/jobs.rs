@@ -157,13 +157,14 @@ async fn workers_are_listed_and_capacity_can_be_set() {
     let worker = cluster.register_worker(&[("scan", 1), ("scanCheck", 1)]).await;
     let response = cluster.get("/api/v0/workers/").await;
     let heartbeat = response.json()["workers"][0]["heartbeatExpiration"].clone();
+    let version = response.json()["workers"][0]["capacityVersion"].clone();
     assert_eq!(
         response.body,
         format!(
             "{{\"workers\":[{{\"id\":\"000000000000\",\"status\":\"running\",\
              \"capacityMap\":{{\"scan\":1,\"scanCheck\":1}},\"heartbeatExpiration\":{heartbeat},\
              \"capacityInUse\":{{}},\"running\":0,\"actions\":[\"say\"],\"epoch\":1,\"draining\":false,\
-             \"labels\":{{}},\"kind\":\"replica\",\"version\":\"\",\"warnings\":[]}}]}}"
+             \"labels\":{{}},\"kind\":\"replica\",\"version\":\"\",\"warnings\":[],\"capacityVersion\":{version}}}]}}"
         )
     );
     let path = "/api/v0/workers/000000000000/capacity";

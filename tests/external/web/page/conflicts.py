@@ -19,13 +19,13 @@ def save_twice(browser: Browser, theirs: str, is_kept: Callable[[], bool], is_sa
 
 
 def edit_a_schedule(cluster: Cluster, browser: Browser) -> None:
-    cron = {"action": "say", "name": "shared", "schedule": NEVER}
+    cron = {"action": "noop", "name": "shared", "schedule": NEVER}
 
     def stored() -> list[str]:
         return [it["schedule"] for it in cluster.call("GET", "/crons?all=true&text=shared")["crons"]]
 
     cluster.call("POST", "/crons", cron)
-    browser.go(f"{cluster.url(0)}/crons/say?name=shared")
+    browser.go(f"{cluster.url(0)}/crons/noop?name=shared")
     browser.click(".title button", "Edit")
     browser.fill("dialog [name=schedule]", "@yearly")
     cluster.call("POST", "/crons", {**cron, "schedule": "@monthly"}, at=1)
@@ -34,7 +34,7 @@ def edit_a_schedule(cluster: Cluster, browser: Browser) -> None:
     browser.until_text("@yearly", ".facts")
     browser.click(".title button", "Edit")
     browser.find("dialog [name=schedule]")
-    cluster.call("DELETE", "/crons/say?name=shared", at=1)
+    cluster.call("DELETE", "/crons/noop?name=shared", at=1)
     browser.click("dialog button.primary")
     browser.until_text("someone has deleted this schedule", ".conflict")
     browser.axe("a conflict")
