@@ -7,12 +7,16 @@ import logging
 from collections.abc import Callable, Iterable
 from typing import Any
 
+from .errors import NotSubmitted
+
 log = logging.getLogger("stint")
 
 Submit = Callable[[], object]
 
 # The values of libpq's PQtransactionStatus.
 POSTGRES_IDLE, POSTGRES_ABORTED = 0, 3
+# Returns null unless the transaction has written.
+POSTGRES_WRITER_ID = "select txid_current_if_assigned()"
 
 
 def submit_all(jobs: Iterable[Submit], error: Exception | None = None) -> None:
@@ -41,11 +45,13 @@ def after_count(count: int, submit: Submit) -> Submit:
     return count_commit
 
 
-def report_dropped(count: int) -> None:
+def report_dropped(count: int, doubtful: int = 0) -> None:
+    """Reports the jobs of an abandoned transaction. Raises if some are `doubtful`: their rows may be committed."""
+    text = f"{count} job(s) were not submitted, because their transaction was neither committed nor rolled back"
+    if doubtful:
+        raise NotSubmitted(f"{text}: call commit() or rollback() after submit_on_commit()")
     if count:
-        log.warning(
-            "%d job(s) were not submitted, because their transaction was neither committed nor rolled back", count
-        )
+        log.warning(text)
 
 
 def is_aborted(driver: Any) -> bool:

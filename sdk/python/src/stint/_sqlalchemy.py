@@ -14,7 +14,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
-from ._commit import Submit, after_count, is_aborted, is_idle, report_dropped, submit_all
+from ._commit import POSTGRES_WRITER_ID, Submit, after_count, is_aborted, is_idle, report_dropped, submit_all
 from ._signals import awaiting_frames
 
 KEY = "stint.pending"
@@ -30,6 +30,8 @@ class Job:
     transaction: Any
     # Whether the session looked as it does after a commit: without a statement, or with objects that it has loaded.
     may_follow_commit: bool
+    # Whether it certainly belongs to its transaction, which was begun explicitly or already had changed objects.
+    is_bound: bool
     # Returns the exception that the job's submitter is handling.
     exception: Callable[[], BaseException | None]
     earlier_exception: BaseException | None = field(default_factory=sys.exception)
@@ -50,10 +52,11 @@ class Pending:
         listen(session, "after_transaction_end", self._on_end)
         listen(session, "after_begin", self.hand_over)
         listen(session, "after_flush_postexec", self.hand_over)
-        session.close = functools.partial(self._close, session, session.close)
+        for name in filter(functools.partial(hasattr, session), ("close", "reset")):
+            setattr(session, name, functools.partial(self._close, session, getattr(session, name)))
 
     def __del__(self) -> None:
-        report_dropped(len(self.jobs))
+        report_dropped(len(self.jobs), sum(not job.is_bound for job in self.jobs))
 
     def hand_over(self, session: Any, *_: object) -> None:
         """Moves jobs to an outer transaction that keeps the session's writes even if the session never commits."""
@@ -104,8 +107,9 @@ class Pending:
         finally:
             close()
         kept = [job for job in jobs if job.may_follow_commit and not is_undone]
-        report_dropped(len(jobs) - len(kept))
         release(session, root, kept)
+        dropped = [job for job in jobs if is_undone or not job.may_follow_commit]
+        report_dropped(len(dropped), sum(not job.is_bound for job in dropped))
 
 
 def release(session: Any, root: Any, jobs: list[Job]) -> None:
@@ -177,7 +181,7 @@ def may_have_written(connection: Any) -> bool:
     """Asks the database, because the session does not know what its earlier statements have done."""
     with suppress(importlib.import_module("sqlalchemy.exc").SQLAlchemyError):
         if connection.dialect.name == "postgresql":
-            return connection.exec_driver_sql("select txid_current_if_assigned()").scalar() is not None
+            return connection.exec_driver_sql(POSTGRES_WRITER_ID).scalar() is not None
         # SQLite's driver begins a transaction at the first write.
         return not is_idle(connection.connection.driver_connection)
     return True
@@ -210,7 +214,9 @@ def on_commit(session: Any, submit: Submit, exception: Callable[[], BaseExceptio
     pending.check_committed(transaction)
     is_implicit = "AUTOBEGIN" in str(getattr(root, "origin", ""))
     may_follow_commit = is_implicit and (not root._connections or len(session.identity_map) > 0)
-    pending.jobs.append(Job(submit, transaction, may_follow_commit, exception))
+    has_written = not session._is_clean() or any((root._new, root._dirty, root._deleted))
+    is_bound = not is_implicit or transaction is not root or has_written
+    pending.jobs.append(Job(submit, transaction, may_follow_commit, is_bound, exception))
     pending.hand_over(session)
 
 

@@ -20,6 +20,10 @@ class OutcomeUnknown(Error):
     """The key with which the call is safe to retry, if it has one."""
 
 
+class NotSubmitted(Error):
+    """A job from `submit_on_commit` may have been meant for an earlier commit, and no later one came."""
+
+
 class Interrupted(Error):
     """A stream that cannot be resumed, such as a backup, was interrupted."""
 

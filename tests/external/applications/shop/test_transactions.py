@@ -1,9 +1,11 @@
 """Tests that a job which waits for a commit is submitted exactly if a row that was written with it is committed."""
 
 import asyncio
+import gc
 import itertools
 import os
 import random
+import sys
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, suppress
 from typing import Any
@@ -95,7 +97,8 @@ def test_the_jobs_of_a_session_follow_its_rows(engine: Engine, stint_eager: Eage
         steps.append(f"{mode} at depth {depth}, {end}")
         with engine.connect() as connection:
             outer = [begin() for begin in [connection.begin, connection.begin_nested][: max(depth - 1, 0)]]
-            with Session(connection if depth else engine, join_transaction_mode=mode) as session:
+            session = Session(connection if depth else engine, join_transaction_mode=mode)
+            with suppress(errors.NotSubmitted), session:
                 run_session(session, generator, steps)
             if outer[1:] and outer[1].is_active and generator.randrange(2):
                 steps.append("rollback of the outer savepoint")
@@ -132,30 +135,57 @@ def test_the_jobs_of_django_follow_its_rows(engine: Engine, stint_eager: Eager) 
         steps.append(f"{autocommit=}")
         run_django(generator, steps, 0)
         steps.append(end := generator.choice(["commit"] * 4 + ["rollback"] * 4 + ["close"]))
-        getattr(db.connection, end)()
+        with suppress(errors.NotSubmitted):
+            getattr(db.connection, end)()
 
     compare_programs(engine, stint_eager, program)
 
 
 @pytest.mark.parametrize("url", [URL, "sqlite://"])
-def test_a_job_after_the_commit_is_submitted(
-    engine: Engine, stint_eager: Eager, url: str, caplog: pytest.LogCaptureFixture
-) -> None:
+def test_a_job_after_the_commit_is_submitted_or_raises(engine: Engine, stint_eager: Eager, url: str) -> None:
     Base.metadata.create_all(engine := create_engine(url))
-    for id, end in enumerate(["close", "refresh", "raise", "write", "change"]):
-        with suppress(KeyError), Session(engine) as session:
-            session.add(row := Row(id=id))
-            session.commit()
-            note.options(session=session).submit_on_commit(row.id if end == "refresh" else id)
-            if end == "raise":
-                raise KeyError
-            if end == "write":
-                session.execute(text("delete from rows"))
-            if end == "change":
-                session.delete(row)
+    raised = {}
+    for id, end in enumerate(["close", "refresh", "reset", "raise", "write", "change", "query"]):
+        try:
+            with Session(engine) as session:
+                session.add(row := Row(id=id))
+                session.commit()
+                if end == "query":
+                    session.expunge_all()
+                    session.execute(text("select 1"))
+                note.options(session=session).submit_on_commit(row.id if end == "refresh" else id)
+                if end == "reset":
+                    session.reset()
+                if end == "raise":
+                    raise KeyError
+                if end == "write":
+                    session.execute(text("delete from rows"))
+                if end == "change":
+                    session.delete(row)
+        except (KeyError, errors.NotSubmitted):
+            raised[id] = end
     engine.dispose()
-    assert submitted(stint_eager) == [0, 1]
-    assert caplog.text.count("1 job(s) were not submitted") == 2
+    assert (submitted(stint_eager), list(raised.values())) == ([0, 1, 2], ["raise", "write", "change", "query"])
+
+
+def test_closing_drops_the_job_of_an_uncommitted_object(engine: Engine, stint_eager: Eager) -> None:
+    for is_flushed in (False, True):
+        with Session(engine) as session:
+            session.add(row := Row(id=0))
+            if is_flushed:
+                session.flush()
+            note.options(session=session).submit_on_commit(row.id)
+    assert not stint_eager.jobs
+
+
+def test_a_session_that_is_never_closed_raises(
+    engine: Engine, stint_eager: Eager, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    raised: list[type] = []
+    monkeypatch.setattr(sys, "unraisablehook", lambda report: raised.append(report.exc_type))
+    note.options(session=Session(engine)).submit_on_commit(0)
+    gc.collect()
+    assert errors.NotSubmitted in raised
 
 
 def test_an_async_session_behaves_alike(engine: Engine, stint_eager: Eager) -> None:
@@ -183,12 +213,30 @@ def test_an_async_session_behaves_alike(engine: Engine, stint_eager: Eager) -> N
     assert submitted(stint_eager) == [0, 2]
 
 
-def test_a_job_after_a_manual_commit_is_submitted(engine: Engine, stint_eager: Eager) -> None:
+@pytest.mark.parametrize("end", ["close", "close_if_unusable_or_obsolete"])
+@pytest.mark.parametrize("has_read", [False, True])
+def test_a_job_after_a_manual_commit_is_submitted(
+    engine: Engine, stint_eager: Eager, monkeypatch: pytest.MonkeyPatch, end: str, has_read: bool
+) -> None:
+    for key, value in {"AUTOCOMMIT": False, "CONN_MAX_AGE": None}.items():
+        monkeypatch.setitem(db.connection.settings_dict, key, value)
+    db.connection.connect()
+    transaction.commit()
+    if has_read:
+        db.connection.cursor().execute("select 1")
+    note.submit_on_commit(1)
+    getattr(db.connection, end)()
+    assert submitted(stint_eager) == [1]
+
+
+def test_a_job_between_a_commit_and_a_lost_write_raises(engine: Engine, stint_eager: Eager) -> None:
     transaction.set_autocommit(False)
     transaction.commit()
     note.submit_on_commit(1)
-    db.connection.close()
-    assert submitted(stint_eager) == [1]
+    db.connection.cursor().execute("insert into rows values (0)")
+    with pytest.raises(errors.NotSubmitted):
+        db.connection.close()
+    assert not stint_eager.jobs
 
 
 def test_a_failed_submission_drops_no_other_job(engine: Engine, stint_eager: Eager) -> None:

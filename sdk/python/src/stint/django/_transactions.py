@@ -4,15 +4,21 @@ A job is among the connection's `on_commit` hooks, so that Django drops it after
 it. Django calls no hook after one that raises, and none at a manual `commit()`, so those methods are wrapped.
 """
 
+import atexit
 import functools
 import sys
+import weakref
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
 from django import db
 
-from .._commit import Submit, after_count, is_aborted, is_idle, report_dropped, submit_all
+from .._commit import POSTGRES_WRITER_ID, Submit, after_count, is_aborted, is_idle, report_dropped, submit_all
+
+# The connections whose methods are wrapped.
+wrapped: weakref.WeakSet[Any] = weakref.WeakSet()
 
 
 @dataclass
@@ -69,9 +75,9 @@ def after_commits(connections: list[Any], submit: Submit) -> None:
         if not connection.in_atomic_block:
             # A new connection starts without hooks.
             connection.ensure_connection()
-        if not getattr(connection, "has_stint_wrappers", False):
-            connection.has_stint_wrappers = True
-            for wrapper in (commit, run_and_clear_commit_hooks, close):
+        if connection not in wrapped:
+            wrapped.add(connection)
+            for wrapper in (commit, run_and_clear_commit_hooks, close, close_if_unusable_or_obsolete):
                 original = getattr(connection, wrapper.__name__)
                 setattr(connection, wrapper.__name__, functools.partial(wrapper, connection, original))
         is_manual = not (connection.in_atomic_block and connection.commit_on_exit)
@@ -113,10 +119,49 @@ def run_and_clear_commit_hooks(connection: Any, original: Callable[[], None]) ->
 
 
 def close(connection: Any, original: Callable[[], None]) -> None:
-    """Submits the jobs that were added after the last manual commit, unless closing undoes something."""
-    is_orderly = not (connection.in_atomic_block or sys.exception())
-    hooks = pending_hooks(connection) if is_orderly else []
-    kept = [hook for hook in hooks if hook.follows_commit and is_idle(connection.connection)]
+    try:
+        late, dropped = take_late_jobs(connection), abandonable_hooks(connection)
+    finally:
+        original()
+    remove(connection, dropped)
+    submit_all(late)
+    report_abandoned(dropped)
+
+
+def close_if_unusable_or_obsolete(connection: Any, original: Callable[[], None]) -> None:
+    """Ends a request, whose jobs must not wait for the outcome of the next one on a persistent connection."""
     original()
-    report_dropped(len(hooks) - len(kept))
-    submit_all(kept)
+    submit_all(take_late_jobs(connection))
+
+
+def take_late_jobs(connection: Any) -> list[Hook]:
+    """Removes the jobs that were added after the last manual commit, unless something was written since."""
+    late = [hook for hook in abandonable_hooks(connection) if hook.follows_commit]
+    if not late or may_have_written(connection):
+        return []
+    remove(connection, late)
+    return late
+
+
+def abandonable_hooks(connection: Any) -> list[Hook]:
+    """Returns the pending jobs, unless an `atomic` block or an exception decides about them."""
+    return [] if connection.in_atomic_block or sys.exception() else pending_hooks(connection)
+
+
+def may_have_written(connection: Any) -> bool:
+    if is_idle(connection.connection):
+        return False
+    if connection.vendor == "postgresql":
+        with suppress(db.Error), connection.cursor() as cursor:
+            cursor.execute(POSTGRES_WRITER_ID)
+            return cursor.fetchone()[0] is not None
+    return True
+
+
+def report_abandoned(hooks: list[Hook]) -> None:
+    report_dropped(len(hooks), sum(hook.follows_commit for hook in hooks))
+
+
+@atexit.register
+def report_open_connections() -> None:
+    report_abandoned([hook for connection in wrapped for hook in abandonable_hooks(connection)])
