@@ -74,7 +74,7 @@ func (c *Client) Invoke(ctx context.Context, method string, args, response any, 
 		if isRead || isKeyed {
 			extra := wait + time.Duration(len(encoded))*hedgeDelayPerByte
 			err = f.race(ctx, shorter(timeout, time.Until(f.deadline)), extra, unary, response.(proto.Message))
-			mayHaveApplied = mayHaveApplied || f.isCopied && !isRead
+			mayHaveApplied = mayHaveApplied || f.mayOtherHaveApplied && !isRead
 		} else if err = probe(ctx, f); err == nil {
 			err = f.attempt(ctx, shorter(timeout, time.Until(f.deadline)), unary, response)
 		}

@@ -53,6 +53,12 @@ func isAnswer(err error) bool {
 	return err == nil || ok && refusal.Code != "TOO_MANY_REQUESTS"
 }
 
+// isPossiblyApplied reports whether an attempt has succeeded, or was sent and has no known outcome.
+func isPossiblyApplied(err error) bool {
+	failure, ok := err.(*attemptError)
+	return err == nil || ok && failure.mayHaveApplied
+}
+
 // race makes an attempt. If it is overdue by extra, the first answer of it and of a copy counts, and this call and later
 // ones continue at that replica.
 func (f *failover) race(ctx context.Context, timeout, extra time.Duration, c call, response proto.Message) error {
@@ -61,7 +67,7 @@ func (f *failover) race(ctx context.Context, timeout, extra time.Duration, c cal
 	h, count, second, started := &f.client.hedging, len(f.client.replicas), *f, time.Now()
 	copied, done := response.ProtoReflect().New().Interface(), make(chan struct{})
 	var copyErr error
-	var hasCopyWon bool
+	var hasCopyWon, mayCopyHaveApplied bool
 	timer := time.AfterFunc(extra+h.delay(), func() {
 		defer close(done)
 		for ctx.Err() == nil && !h.spend() {
@@ -69,20 +75,22 @@ func (f *failover) race(ctx context.Context, timeout, extra time.Duration, c cal
 		}
 		// A single address may be a proxy, which chooses another replica.
 		for step := 1; (step < count || step == 1) && ctx.Err() == nil; step++ {
-			second.index, second.isCopied, started = (second.index+1)%count, true, time.Now()
+			second.index, started = (second.index+1)%count, time.Now()
 			copyErr = second.attempt(ctx, timeout, call{c.method, c.request, c.isLong, inputs(c.options)}, copied)
 			if hasCopyWon = isAnswer(copyErr); hasCopyWon {
 				cancel()
 			}
+			mayCopyHaveApplied = mayCopyHaveApplied || isPossiblyApplied(copyErr)
 		}
 	})
 	began, paid := time.Now(), 1
 	err := f.attempt(ctx, timeout, c, response)
 	if cancel(); !timer.Stop() {
 		<-done
-		f.isCopied = second.isCopied
+		f.mayOtherHaveApplied = f.mayOtherHaveApplied || mayCopyHaveApplied
 	}
 	if hasCopyWon && !isAnswer(err) {
+		f.mayOtherHaveApplied = f.mayOtherHaveApplied || isPossiblyApplied(err)
 		f.index, err, began, paid = second.index, copyErr, started, hedgeCost
 		f.client.current.Store(int32(f.index))
 		proto.Reset(response)

@@ -23,8 +23,8 @@ type failover struct {
 	started, deadline time.Time
 	pause             time.Duration
 	failures          map[int]*attemptError
-	// isCopied reports whether the call was also sent to a second replica.
-	isCopied bool
+	// mayOtherHaveApplied reports whether an attempt may have taken effect besides the one whose outcome race returned.
+	mayOtherHaveApplied bool
 }
 
 func (c *Client) startFailover(extra time.Duration) *failover {

@@ -23,7 +23,7 @@ from threading import Barrier
 
 from cluster import IDS, ROOT, TIMEOUT, Cluster, equal, raises, running_cluster
 from drivers import Driver, Failed, running_driver
-from proxy import Proxy
+from proxy import Proxy, endless_handshakes
 from replies import ENCODED, RESULTS
 
 from stint import Client, rpc, v0
@@ -152,6 +152,16 @@ def lost_responses(subject: Subject) -> None:
     equal(len(subject.ids("lost")), len(ids) + 1)
     equal(lose("SubmitJob", "call", "noop", action), ["done "])
     equal(len(list(subject.client.jobs(action="noop", text=action))), 1)
+
+
+def unsent_copies(subject: Subject) -> None:
+    """A copy that is still in its TLS handshake leaves no doubt about the outcome."""
+    with (
+        closing(Proxy(subject.cluster.addresses[IDS[0]], "leaderless")) as proxy,
+        endless_handshakes() as stuck,
+        subject.driver(5, STINT_ADDRESS=f"{proxy.address},{stuck}") as run,
+    ):
+        raises(Failed, "^unreachable ", run, "submit", "flaky", "-")
 
 
 def broken_streams(subject: Subject) -> None:
@@ -400,7 +410,7 @@ def run_check(check: Callable[[Subject], None], subject: Subject) -> str:
 def main() -> None:
     faulthandler.dump_traceback_later(5 * TIMEOUT, exit=True)
     commands = {name: shlex.split(command) for name, _, command in (each.partition("=") for each in sys.argv[3:])}
-    checks = [results_and_refusals, credentials, lost_responses, broken_streams, existing_job]
+    checks = [results_and_refusals, credentials, lost_responses, unsent_copies, broken_streams, existing_job]
     # The Python package tests its jobs itself, and the Rust client has no wrapper.
     of_jobs = {check: ["typescript", "go"] for check in (job_wrapper, inline_results, hooks)}
     of_jobs |= {check: ["typescript", "go", "rust"] for check in (retry_control, follow_ups)}

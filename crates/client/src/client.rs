@@ -15,6 +15,7 @@ use tonic_health::pb::health_client::HealthClient;
 use crate::error::{Code, Error, Failure};
 use crate::limits;
 use crate::transport::bearer::{Authorized, Bearer};
+use crate::transport::delivery::Delivery;
 use crate::transport::endpoints::{Endpoint, Endpoints};
 use crate::transport::reason::Reason;
 use crate::transport::retry::{AttemptError, Failover, GeneratedKey, Retry, Timeouts};
@@ -56,13 +57,13 @@ impl Client {
     }
 
     /// Returns an authenticated channel to this replica.
-    pub(crate) fn channel(&self, endpoint: &Endpoint) -> Authorized {
-        Authorized::new(endpoint.channel(), self.inner.bearer.clone())
+    pub(crate) fn channel(&self, endpoint: &Endpoint, delivery: Option<Delivery>) -> Authorized {
+        Authorized::new(endpoint.channel(delivery), self.inner.bearer.clone())
     }
 
     /// Returns a channel whose streams get empty messages while they are quiet.
     pub(crate) fn channel_with_heartbeats(&self, endpoint: &Endpoint) -> Authorized {
-        Authorized::new(endpoint.channel(), self.inner.bearer.with_heartbeats())
+        Authorized::new(endpoint.channel(None), self.inner.bearer.with_heartbeats())
     }
 
     pub(crate) fn failover(&self) -> Failover {
@@ -158,17 +159,17 @@ impl Client {
         let extra = self.prepare(&mut failover, longest, policy).await;
         let error = loop {
             let attempt_timeout = failover.attempt_timeout(longest);
-            let was_connected = failover.endpoint(endpoints).dialer.connection_probe();
+            let original = Delivery::default();
             let (first, mut copies) = (failover.number, Vec::new());
-            let asked = self.race(&mut failover, extra, &mut copies, rpc);
+            let asked = self.race(&mut failover, extra, original.clone(), &mut copies, rpc);
             let answer = tokio::time::timeout(attempt_timeout, asked).await;
             let endpoint = failover.endpoint(endpoints);
             // A copy gets the same refusal as the original, unless the cause passes.
             let is_final = |status: &Status| failover.number == first && is_final_refusal(status);
             let is_other_open = if failover.number == first {
-                copies.iter().any(|was_connected| was_connected())
+                copies.iter().any(Delivery::may_have_arrived)
             } else {
-                was_connected()
+                original.may_have_arrived()
             };
             if is_other_open
                 && !answer.as_ref().is_ok_and(|it| it.as_ref().err().is_none_or(is_final))
@@ -186,7 +187,7 @@ impl Client {
                     failover.record_headers(endpoints, status.metadata());
                     AttemptError::of(&status)
                 }
-                Err(_) if was_connected() => AttemptError::timeout(attempt_timeout),
+                Err(_) if original.may_have_arrived() => AttemptError::timeout(attempt_timeout),
                 Err(_) => AttemptError::NoEffect(Reason::timeout(attempt_timeout)),
             };
             let reason = match failure {
@@ -240,25 +241,31 @@ impl Client {
 
     /// Sends a call to the current replica and, if it is overdue by `extra`, to the next one that answers. If that is
     /// first, `failover` moves there. `copies` tells whether each copy may have arrived.
-    async fn race<'a, 'b>(
-        &'b self,
+    async fn race<'a>(
+        &self,
         failover: &mut Failover,
         extra: Option<Duration>,
-        copies: &mut Vec<Box<dyn Fn() -> bool + Send + 'b>>,
+        original: Delivery,
+        copies: &mut Vec<Delivery>,
         rpc: &(dyn Fn(Authorized) -> AnyCall<'a> + Sync),
     ) -> Result<Response<AnyMessage>, Status> {
         let (endpoints, first) = (self.endpoints(), failover.number);
-        let ask = async |number| {
+        let ask = async |number, delivery| {
             let began = tokio::time::Instant::now();
-            (rpc(self.channel(endpoints.get(number))).await, number, began.elapsed())
+            (
+                rpc(self.channel(endpoints.get(number), Some(delivery))).await,
+                number,
+                began.elapsed(),
+            )
         };
         let copy = async {
             if let Some(extra) = extra {
                 endpoints.hedging.overdue(extra).await;
                 // A single address may be a proxy, which chooses another replica.
                 for number in first + 1..first + endpoints.len().max(2) {
-                    copies.push(Box::new(endpoints.get(number).dialer.connection_probe()));
-                    let answer = ask(number).await;
+                    let delivery = Delivery::default();
+                    copies.push(delivery.clone());
+                    let answer = ask(number, delivery).await;
                     match answer
                         .0
                         .as_ref()
@@ -276,7 +283,7 @@ impl Client {
         };
         let (answer, number, took) = tokio::select! {
             biased;
-            answer = ask(first) => answer,
+            answer = ask(first, original) => answer,
             answer = copy => answer,
         };
         if answer.as_ref().err().is_none_or(is_final_refusal) {
@@ -302,7 +309,7 @@ impl Client {
         drop(
             tokio::time::timeout(
                 longest,
-                self.race(failover, Some(Duration::ZERO), &mut copies, &check),
+                self.race(failover, Some(Duration::ZERO), Delivery::default(), &mut copies, &check),
             )
             .await,
         );

@@ -3,6 +3,7 @@
 pub(crate) mod address;
 pub(crate) mod authority;
 pub(crate) mod bearer;
+pub(crate) mod delivery;
 pub(crate) mod dial;
 pub(crate) mod endpoints;
 pub(crate) mod hedge;

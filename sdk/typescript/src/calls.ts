@@ -13,7 +13,7 @@ import {
   toBinary,
 } from "@bufbuild/protobuf";
 import { InterruptedError, OutcomeUnknownError, RefusedError, UnreachableError } from "./errors.js";
-import { Failover } from "./failover.js";
+import { Failover, type Send } from "./failover.js";
 import { AttemptFailed } from "./failure.js";
 import { Events, Tokens } from "./gen/index.js";
 import { IS_READ, KEYED } from "./gen/methods.js";
@@ -92,9 +92,9 @@ export class Calls {
           Math.min(failover.remainingMs, isSafe ? attemptMs + waitMs : limits.DEADLINE_MAX_MS),
         );
         const isLong = waitMs > 0;
-        return await failover.race((to, signal) => to.unary(method, request, { signal, timeoutMs, isLong }), extraMs);
+        return await failover.race((to, own) => to.unary(method, request, { ...own, timeoutMs, isLong }), extraMs);
       } catch (error) {
-        mayHaveApplied ||= failover.isCopied && key !== "";
+        mayHaveApplied ||= failover.mayOtherHaveApplied && key !== "";
         if (error instanceof RefusedError) error.isRepetition = mayHaveApplied;
         if (error instanceof AttemptFailed) failure = error;
         // A temporary refusal does not reveal whether the earlier attempt was applied.
@@ -212,8 +212,7 @@ function withKey<I extends DescMessage>(schema: I, init: MessageInitShape<I>): M
 /** Detects a dead replica with a harmless call, before one that cannot be repeated. */
 async function probe(failover: Failover, signal: AbortSignal | undefined): Promise<void> {
   const timeoutMs = Math.min(failover.remainingMs, limits.ATTEMPT_TIMEOUT_MS);
-  const send = (replica: Replica, signal: AbortSignal) =>
-    replica.unary(Tokens.method.getCaller, {}, { signal, timeoutMs });
+  const send: Send<unknown> = (replica, own) => replica.unary(Tokens.method.getCaller, {}, { ...own, timeoutMs });
   await failover.race(send, 0).catch((error) => {
     if (error instanceof AttemptFailed) throw new AttemptFailed(error.message, false, error.isPermanent);
   });

@@ -2,7 +2,7 @@
 
 import { setTimeout } from "node:timers/promises";
 import { RefusedError, UnreachableError } from "./errors.js";
-import type { AttemptFailed } from "./failure.js";
+import { AttemptFailed } from "./failure.js";
 import { BACKOFF_MAX_MS, BACKOFF_MIN_MS } from "./limits.js";
 import type { Hedging } from "./patience.js";
 import type { Replica } from "./replica.js";
@@ -14,9 +14,12 @@ export interface Cluster {
   current: number;
 }
 
+/** Makes one attempt, and calls `onSend` once it is connected. */
+export type Send<T> = (replica: Replica, attempt: { signal: AbortSignal; onSend: () => void }) => Promise<T>;
+
 export class Failover {
-  /** Whether the call was also sent to a second replica. */
-  isCopied = false;
+  /** Whether an attempt may have taken effect besides the one whose outcome `race` has returned. */
+  mayOtherHaveApplied = false;
   #started = performance.now();
   readonly #failures = new Map<Replica, AttemptFailed>();
   #index: number;
@@ -49,14 +52,19 @@ export class Failover {
    * Makes an attempt. If it is overdue by `extraMs`, the first answer of it and of a copy counts, and this call and later
    * ones continue at that replica.
    */
-  async race<T>(send: (replica: Replica, signal: AbortSignal) => Promise<T>, extraMs: number | undefined): Promise<T> {
+  async race<T>(send: Send<T>, extraMs: number | undefined): Promise<T> {
     const [{ replicas, hedging }, first, ended] = [this.cluster, this.#index, new AbortController()];
+    // The attempts that were sent, unless they are known to have had no effect.
+    const open = new Set<number>();
     const ask = async (number: number) => {
       const [started, index] = [performance.now(), number % replicas.length];
-      const answer = send(replicas[index] as Replica, ended.signal);
-      const isFinal = (error: unknown) => error instanceof RefusedError && error.code !== "TOO_MANY_REQUESTS";
+      const answer = send(replicas[index] as Replica, { signal: ended.signal, onSend: () => open.add(number) });
+      const isFinal = (error: unknown) => {
+        if (!(error instanceof AttemptFailed && error.mayHaveApplied)) open.delete(number);
+        return error instanceof RefusedError && error.code !== "TOO_MANY_REQUESTS";
+      };
       const isAnswered = await answer.then(() => true, isFinal);
-      return { answer, isAnswered, index, isCopy: number !== first, ms: performance.now() - started };
+      return { answer, isAnswered, index, number, ms: performance.now() - started };
     };
     const original = ask(first);
     const copy = async () => {
@@ -65,7 +73,6 @@ export class Failover {
       while (!hedging.spend()) await sleep(BACKOFF_MIN_MS / 2, ended.signal);
       // A single address may be a proxy, which chooses another replica.
       for (let step = 1; step < Math.max(replicas.length, 2) && !ended.signal.aborted; step++) {
-        this.isCopied = true;
         const outcome = await ask(first + step);
         if (outcome.isAnswered) return outcome;
       }
@@ -73,9 +80,12 @@ export class Failover {
     };
     const end = () => ended.abort();
     this.signal?.addEventListener("abort", end);
-    const { answer, isAnswered, index, isCopy, ms } = await Promise.race([original, copy().catch(() => original)]);
+    const { answer, isAnswered, index, number, ms } = await Promise.race([original, copy().catch(() => original)]);
     this.signal?.removeEventListener("abort", end);
     end();
+    const isCopy = number !== first;
+    open.delete(number);
+    this.mayOtherHaveApplied ||= open.size > 0;
     if (isAnswered) hedging.record(extraMs !== undefined && extraMs < hedging.delayMs ? ms : undefined, isCopy);
     if (isCopy) this.cluster.current = this.#index = index;
     return answer;

@@ -31,6 +31,8 @@ export interface Attempt {
   timeoutMs: number | undefined;
   /** Whether the replica may hold the call for a long time. */
   isLong?: boolean;
+  /** Called when the connection is ready, just before a unary request is sent. */
+  onSend?: () => void;
   /** Gives a stream empty messages, and fails it if even those stay out. */
   silence?: Silence;
 }
@@ -52,11 +54,13 @@ export class Replica {
   async unary<I extends DescMessage, O extends DescMessage>(
     method: DescMethodUnary<I, O>,
     request: MessageInitShape<I>,
-    { signal, timeoutMs, isLong = false }: Attempt,
+    { signal, timeoutMs, isLong = false, onSend }: Attempt,
   ): Promise<MessageShape<O>> {
     const connection = this.#acquire(isLong);
     try {
       const leftMs = await this.#connect(connection, signal, timeoutMs);
+      if (signal?.aborted) throw new AttemptFailed("aborted");
+      onSend?.();
       return (await connection.transport.unary(method, signal, leftMs, this.#headers, request)).message;
     } catch (error) {
       throw classify(error);

@@ -8,6 +8,8 @@ use tonic::body::Body;
 use tonic::transport::Channel;
 use tower::Service;
 
+use crate::transport::delivery::Delivery;
+
 /// The parts of `HOST:PORT`, or of an HTTP or HTTPS URL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
@@ -44,11 +46,12 @@ impl<'a> Address<'a> {
     }
 }
 
-/// A channel that puts a prefix before the path of each call.
+/// A channel that puts a prefix before the path of each call, and can track its delivery.
 #[derive(Debug, Clone)]
 pub(crate) struct Prefixed {
     pub(super) channel: Channel,
     pub(super) prefix: Option<Arc<str>>,
+    pub(super) delivery: Option<Delivery>,
 }
 
 impl Service<Request<Body>> for Prefixed {
@@ -65,6 +68,9 @@ impl Service<Request<Body>> for Prefixed {
             let path = format!("{prefix}{}", request.uri().path());
             *request.uri_mut() =
                 path.parse().expect("the prefix has only the characters of a path");
+        }
+        if let Some(delivery) = &self.delivery {
+            request = request.map(|body| delivery.track(body));
         }
         self.channel.call(request)
     }

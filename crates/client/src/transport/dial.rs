@@ -8,7 +8,6 @@ use std::io::{self, ErrorKind, IoSlice};
 use std::iter::successors;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, ready};
 
 use hyper::Uri;
@@ -30,8 +29,6 @@ const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// Opens connections to one endpoint.
 #[derive(Debug, Default)]
 pub(crate) struct Dialer {
-    established: AtomicU64,
-    ended: AtomicU64,
     timed_out_at: Mutex<Option<Instant>>,
 }
 
@@ -74,12 +71,6 @@ impl Dialer {
         Ok(TokioIo::new(connection))
     }
 
-    /// Returns a function that reports whether a connection has been open at any time since this call.
-    pub(crate) fn connection_probe(&self) -> impl Fn() -> bool {
-        let ended = self.ended.load(Ordering::SeqCst);
-        move || self.established.load(Ordering::SeqCst) > ended
-    }
-
     fn time_out(&self) -> io::Error {
         *self.timed_out_at.lock() = Some(Instant::now());
         silence()
@@ -113,20 +104,8 @@ impl Connection {
             }
             Poll::Ready(_) => {
                 self.handshake = None;
-                self.dialer.established.fetch_add(1, Ordering::SeqCst);
-                // Yield, so that the channel checks again whether its caller is still waiting. A caller that
-                // gave up before this increment assumes that its request was never sent.
-                cx.waker().wake_by_ref();
-                Poll::Pending
+                Poll::Ready(Ok(()))
             }
-        }
-    }
-}
-
-impl Drop for Connection {
-    fn drop(&mut self) {
-        if self.handshake.is_none() {
-            self.dialer.ended.fetch_add(1, Ordering::SeqCst);
         }
     }
 }

@@ -11,6 +11,7 @@ use crate::error::Error;
 use crate::limits;
 use crate::transport::address::{Address, Prefixed};
 use crate::transport::authority::{Authority, describe};
+use crate::transport::delivery::Delivery;
 use crate::transport::dial::Dialer;
 use crate::transport::hedge::Hedging;
 use crate::transport::leader::Leader;
@@ -31,7 +32,7 @@ pub(crate) struct Endpoints {
 pub(crate) struct Endpoint {
     /// The URL, as shown in errors.
     pub(crate) url: String,
-    pub(crate) dialer: Arc<Dialer>,
+    dialer: Arc<Dialer>,
     connector: tonic::transport::Endpoint,
     prefix: Option<Arc<str>>,
     /// Created on first use, because that needs a Tokio runtime.
@@ -131,13 +132,17 @@ impl Endpoint {
     }
 
     /// Returns the channel, which connects on first use and reconnects after a failure.
-    pub(crate) fn channel(&self) -> Prefixed {
+    pub(crate) fn channel(&self, delivery: Option<Delivery>) -> Prefixed {
         let connect = || {
             let dialer = Arc::clone(&self.dialer);
             let dial = tower::service_fn(move |uri| Arc::clone(&dialer).dial(uri));
             self.connector.connect_with_connector_lazy(dial)
         };
-        Prefixed { channel: self.channel.get_or_init(connect).clone(), prefix: self.prefix.clone() }
+        Prefixed {
+            channel: self.channel.get_or_init(connect).clone(),
+            prefix: self.prefix.clone(),
+            delivery,
+        }
     }
 }
 

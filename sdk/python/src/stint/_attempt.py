@@ -23,9 +23,16 @@ class Attempt:
     future: Any
     started: float = field(default_factory=time.monotonic)
 
+    def time_left(self, timeout: float) -> float:
+        return self.started + timeout - time.monotonic()
+
     def error(self) -> Exception | None:
         error: Exception | None = self.future.exception()
         return classify(error) if isinstance(error, grpc.RpcError) else error
+
+    def may_have_applied(self) -> bool:
+        error = self.error() if self.future.done() and not self.future.cancelled() else None
+        return error is None or (isinstance(error, AttemptFailed) and error.may_have_applied)
 
     def is_answered(self) -> bool:
         """Returns whether the attempt has ended with a response, or with a refusal that any replica would give."""

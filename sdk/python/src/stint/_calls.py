@@ -11,6 +11,7 @@ from google.protobuf.message import Message
 from . import _limits as limits
 from . import _retry as retry
 from . import errors, v0
+from ._attempt import Attempt
 from ._failover import Failover
 from ._failure import AttemptFailed
 from ._method import Request, Response, Streaming, Unary
@@ -20,6 +21,7 @@ from ._transport import Transport
 
 # Maps a request's cursor field to the field of the previous page that fills it.
 CURSORS = {"after": "next", "after_name": "next_name", "next": "next"}
+PROBE = "/grpc.health.v1.Health/Check"
 
 
 class Calls:
@@ -82,12 +84,12 @@ class Calls:
                     await self._probe(failover)
                 # A call that cannot be retried gets all of the remaining time.
                 seconds = min(attempt_timeout + (held or 0), failover.remaining()) if is_safe else failover.remaining()
-                response = await self._race(failover, method.path, body, seconds, held)
+                response = await self._race(failover, method.path, body, seconds, held, is_write=not method.is_read)
                 self._record_response(failover)
                 return method.answer.FromString(response)
             except errors.Refused as refusal:
                 self._record_response(failover)
-                may_have_applied |= failover.is_copied and not method.is_read
+                may_have_applied |= failover.may_other_have_applied
                 refusal.is_repetition = may_have_applied
                 if not may_have_applied or refusal.retry_after is None:
                     raise
@@ -95,7 +97,7 @@ class Calls:
                 failure = AttemptFailed(str(refusal))
             except AttemptFailed as error:
                 failure = error
-            may_have_applied |= (failure.may_have_applied or failover.is_copied) and not method.is_read
+            may_have_applied |= failover.may_other_have_applied or (failure.may_have_applied and not method.is_read)
             if may_have_applied and not is_safe:
                 raise outcome_unknown(request, f"{failover.replica.address}: {failure}")
             try:
@@ -164,13 +166,20 @@ class Calls:
         seconds = min(limits.ATTEMPT_TIMEOUT, failover.remaining())
         try:
             with suppress(errors.Refused):
-                await self._race(failover, "/grpc.health.v1.Health/Check", b"", seconds, 0)
+                await self._race(failover, PROBE, b"", seconds, 0)
         except AttemptFailed as failure:
             raise AttemptFailed(str(failure), may_have_applied=False) from None
-        finally:
-            failover.is_copied = False
 
-    async def _race(self, failover: Failover, path: str, request: bytes, seconds: float, held: float | None) -> bytes:
+    async def _race(
+        self,
+        failover: Failover,
+        path: str,
+        request: bytes,
+        seconds: float,
+        held: float | None,
+        *,
+        is_write: bool = False,
+    ) -> bytes:
         """Makes an attempt. If it is overdue after `held` seconds, the first answer of it and of a copy counts."""
         transport, hedging, started = self._transport, self._hedging, time.monotonic()
         if held is not None and self._is_blocking and failover.replica.is_up and hedging.expects_quick_answer():
@@ -187,11 +196,10 @@ class Calls:
                 for replica in failover.others():
                     if first.future.done():
                         break
-                    left = first.started + seconds - time.monotonic()
-                    attempts.append(copy := transport.start(replica, path, request, left))
-                    failover.is_copied = True
-                    while not (await transport.wait(copy, limits.HEDGE_POLL_INTERVAL) or first.future.done()):
-                        pass
+                    if is_write and not replica.is_up and not await self._responds(replica, first, seconds):
+                        continue
+                    attempts.append(copy := transport.start(replica, path, request, first.time_left(seconds)))
+                    await self._wait_for_either(copy, first)
                     if copy.is_answered() and not first.is_answered():
                         failover.switch_to((winner := copy).replica)
                         break
@@ -200,8 +208,23 @@ class Calls:
                 hedging.record(time.monotonic() - winner.started, is_typical=held == 0, is_copy=winner is not first)
             return await transport.result(winner)
         finally:
+            if is_write and any(each.may_have_applied() for each in attempts if each is not winner):
+                failover.may_other_have_applied = True
             for attempt in attempts:
                 await transport.end(attempt)
+
+    async def _responds(self, replica: Replica, first: Attempt, seconds: float) -> bool:
+        """Probes a replica before it gets the copy of a write. Returns false as soon as the first attempt has ended."""
+        probe = self._transport.start(replica, PROBE, b"", first.time_left(seconds))
+        try:
+            await self._wait_for_either(probe, first)
+            return probe.is_answered() and not first.future.done()
+        finally:
+            await self._transport.end(probe)
+
+    async def _wait_for_either(self, attempt: Attempt, other: Attempt) -> None:
+        while not (await self._transport.wait(attempt, limits.HEDGE_POLL_INTERVAL) or other.future.done()):
+            pass
 
     def _check_submissions(self, request: Message) -> None:
         """Reports a job that submits although its action does not allow that."""

@@ -24,8 +24,8 @@ PERMANENT_ERRORS = (
 class Failover:
     def __init__(self, replicas: list[Replica], first: Replica, timeout: float) -> None:
         self.replica = first
-        self.is_copied = False
-        """Whether the call was also sent to a second replica."""
+        self.may_other_have_applied = False
+        """Whether an attempt may have taken effect besides the one whose outcome the caller got."""
         self._replicas, self._first, self._timeout = replicas, first, timeout
         self._started = time.monotonic()
         self._pause = limits.BACKOFF_MIN
