@@ -1,52 +1,100 @@
-"""Checks that each client repeats exactly the calls that the proto declares safe, and sends a copy of even fewer.
+"""Calls every method with each client on a real cluster, once with a lost answer and once with a duplicated one.
 
-    repeats.py NAME=COMMAND...
+    repeats.py STINT NAME=COMMAND...
 
-A server delays the first response to each write for longer than a client waits before it hedges, and then loses it. It
-loses that of each read at once. A replica cannot be made to do so for every method.
+A client must repeat exactly the calls that the proto declares safe, and send a copy of even fewer. A repeated call must
+succeed, and have no second effect. A driver sends an empty request, so a proxy replaces that with one from `writes.py`,
+and keeps only its idempotency key.
 """
 
 import shlex
 import sys
-import time
-from collections import Counter
+import uuid
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any
+from dataclasses import dataclass, field
+from threading import Event, Lock
+from typing import Any, Literal
 
 import grpc
 from cluster import equal
 from drivers import Failed, running_driver
 from google.protobuf.descriptor_pb2 import MethodOptions
+from harness import Cluster
+from proxy import OVERDUE_SECONDS
+from writes import CHANGE_THE_CLUSTER, REFUSED, REFUSED_WHEN_REPEATED, Target
 
-from stint import v0
+from stint import Client, errors, rpc, v0
 
-DELAY = 0.4
-DRIVERS_PER_CLIENT = 3
+DRIVERS_PER_FAULT = 2
 # A key does not make its counts right. This does not come from the proto, so that a change there is noticed.
 NEVER_REPEATED = {"BulkJobs"}
 # Version 0.4.0 ignores this key, so no client generates one.
 NEEDS_OWN_KEY = {"RunCron"}
+# A starved process must not cause an election, during which a lost answer would be no test's doing.
+SETTINGS = ["raft.heartbeat=300ms", "raft.election_min=2s", "raft.election_max=4s", "raft.request_timeout=30s"]
+
+Fault = Literal["lost", "duplicated"]
+FAULTS: list[Fault] = ["lost", "duplicated"]
 
 
-class Server(grpc.GenericRpcHandler):
-    def __init__(self) -> None:
-        self.calls: Counter[str] = Counter()
-        self.early_copies: Counter[str] = Counter()
-        self.delayed = ""
+@dataclass
+class Call:
+    """One call of a driver, and what the cluster has made of its attempts."""
+
+    method: Any
+    target: Target
+    request: Any
+    is_read: bool
+    attempts: int = 0
+    was_hedged: bool = False
+    repeated: Event = field(default_factory=Event)
+    # For each delivery: its refusal or the ids of its jobs, and the target's state after it.
+    outcomes: list[tuple[object, object]] = field(default_factory=list)
+    lock: Lock = field(default_factory=Lock)
+
+    def deliver(self) -> Any:
+        """Returns the cluster's answer, or `None` for a refusal."""
+        with self.lock:
+            answer, said = None, object()
+            try:
+                answer = self.target.client.call(self.method, self.request)
+                said = [job.id for job in getattr(answer, "jobs", [answer])] if self.method.is_keyed else []
+            except errors.Refused as refusal:
+                said = "refused" if self.is_read else f"{refusal.code}: {refusal}"
+            self.outcomes.append((said, self.target.state()))
+            return answer
+
+
+class Proxy(grpc.GenericRpcHandler):
+    """Delivers each attempt to the cluster. Holds the first answer until a copy is overdue, and may then lose it."""
+
+    def __init__(self, fault: Fault) -> None:
+        self.calls: dict[str, Call] = {}
+        self._fault = fault
         self.server = grpc.server(ThreadPoolExecutor(4), [self])
         self.address = f"http://127.0.0.1:{self.server.add_insecure_port('127.0.0.1:0')}"
         self.server.start()
 
     def service(self, details: grpc.HandlerCallDetails) -> Any:
-        name = details.method.rpartition("/")[2]
-
-        def respond(_request: bytes, context: grpc.ServicerContext) -> bytes:
-            self.calls[name] += 1
-            if self.calls[name] == 1 and details.method.startswith("/stint."):
-                time.sleep(DELAY if name == self.delayed else 0)
-                self.early_copies[name] = self.calls[name] - 1
+        def respond(request: bytes, context: grpc.ServicerContext) -> bytes:
+            # Any other call is a client's probe.
+            if not (call := self.calls.get(details.method.rpartition("/")[2])):
+                return b""
+            with call.lock:
+                call.attempts += 1
+                is_first = call.attempts == 1
+                if call.method.is_keyed:
+                    call.request.idempotency_key = call.method.request.FromString(request).idempotency_key
+            if not is_first:
+                call.repeated.set()
+            answer = call.deliver()
+            if is_first:
+                call.was_hedged = call.repeated.wait(0 if call.is_read and self._fault == "lost" else OVERDUE_SECONDS)
+            if is_first and self._fault == "lost":
                 context.abort(grpc.StatusCode.UNAVAILABLE, "lost")
-            return b""
+            if answer is None:
+                context.abort(grpc.StatusCode.INVALID_ARGUMENT, "refused")
+            return bytes(answer.SerializeToString())
 
         return grpc.unary_unary_rpc_method_handler(respond)
 
@@ -55,22 +103,61 @@ def is_read(method: Any) -> bool:
     return bool(method.GetOptions().idempotency_level == MethodOptions.NO_SIDE_EFFECTS)
 
 
-def check(client: str, command: list[str], methods: list[Any], *key: str) -> None:
-    server = Server()
-    with running_driver(command, STINT_ADDRESS=server.address, STINT_CA="", STINT_TOKEN="") as run:
-        for method in methods:
-            name, is_idempotent = method.name, method.GetOptions().idempotency_level == MethodOptions.IDEMPOTENT
-            is_keyed = "idempotency_key" in method.input_type.fields_by_name and name not in NEVER_REPEATED
-            is_keyed = is_keyed and (bool(key) or name not in NEEDS_OWN_KEY)
-            server.delayed, outcome = "" if is_read(method) else name, "ok"
+def check(client: Client, user: str, command: list[str], fault: Fault, methods: list[Any], has_key: bool) -> list[str]:
+    proxy, problems = Proxy(fault), []
+    with running_driver(command, STINT_ADDRESS=proxy.address, STINT_CA="", STINT_TOKEN="") as run:
+        # Reads come first, because a late probe of a write would look like one.
+        for method in sorted(methods, key=lambda each: not is_read(each)):
+            name, service = method.name, method.containing_service.name
+            unary, target = getattr(getattr(rpc, service), name), Target(client)
+            request = unary.request() if is_read(method) else unary.request(**target.prepare(name))
+            call = proxy.calls[name] = Call(unary, target, request, is_read(method))
+            outcome = "answered"
             try:
-                run("raw", method.containing_service.name, name, *key)
+                run("raw", service, name, *[uuid.uuid4().hex] * has_key)
             except Failed as error:
-                outcome = str(error).split()[0]
-            expected = ("ok", 2) if is_read(method) or is_keyed or is_idempotent else ("unknown", 1)
-            equal((client, name, outcome, min(server.calls[name], 2)), (client, name, *expected))
-            assert is_read(method) or is_keyed or not server.early_copies[name], f"{client} has hedged {name}"
-    server.server.stop(None)
+                outcome = outcome if str(error).endswith("refused") else str(error).split()[0]
+            try:
+                judge(method, call, fault, outcome, has_key)
+            except AssertionError as error:
+                problems.append(f"{user}, {fault} answer to {name}: {error}: {[said for said, _ in call.outcomes]}")
+    proxy.server.stop(None)
+    return problems
+
+
+def judge(method: Any, call: Call, fault: Fault, outcome: str, has_key: bool) -> None:
+    name, is_idempotent = method.name, method.GetOptions().idempotency_level == MethodOptions.IDEMPOTENT
+    is_keyed = "idempotency_key" in method.input_type.fields_by_name and name not in NEVER_REPEATED
+    may_copy = call.is_read or (is_keyed and (has_key or name not in NEEDS_OWN_KEY))
+    assert may_copy or not call.was_hedged, "the client has sent a copy"
+    if may_copy or is_idempotent:
+        equal(outcome, "answered")
+        assert fault == "duplicated" or call.attempts > 1, "the client has not repeated it"
+        # The network can also duplicate a call that the client sends only once.
+        if len(call.outcomes) == 1:
+            call.deliver()
+    else:
+        equal((outcome, call.attempts), ("unknown" if fault == "lost" else "answered", 1))
+    first, *others = call.outcomes
+    for said, state in others:
+        equal(state, first[1])
+        assert said == first[0] or str(said).partition(":")[0] == REFUSED_WHEN_REPEATED.get(name), "another answer"
+    assert call.is_read or isinstance(first[0], str) == (name in REFUSED), "writes.py expects another answer"
+
+
+def check_all(client: Client, commands: dict[str, list[str]], methods: list[Any]) -> None:
+    keyed = [method for method in methods if method.name in NEVER_REPEATED | NEEDS_OWN_KEY]
+    plans = []
+    for user, command in commands.items():
+        # The Rust client has no generic call, and sends all reads through one function.
+        own = [method for method in methods if user != "rust" or not is_read(method) or method.name == "GetJob"]
+        parts = [(own[start::DRIVERS_PER_FAULT], False) for start in range(DRIVERS_PER_FAULT)]
+        parts += [(keyed, True)] if user != "rust" else []
+        plans += [(user, command, fault, part, has_key) for fault in FAULTS for part, has_key in parts if part]
+    with ThreadPoolExecutor(len(plans)) as pool:
+        checks = [pool.submit(check, client, *plan) for plan in plans]
+    problems = [problem for each in checks for problem in each.result()]
+    assert not problems, "\n".join(problems)
 
 
 def main() -> None:
@@ -78,18 +165,12 @@ def main() -> None:
     services = [service for file in files if file.package == "stint.v0" for service in file.services_by_name.values()]
     methods = [method for service in services for method in service.methods if not method.server_streaming]
     assert {"BulkJobs", "GetJob", "SetSecret"} <= {method.name for method in methods}
-    with ThreadPoolExecutor(DRIVERS_PER_CLIENT * len(sys.argv)) as pool:
-        checks = []
-        for name, _, command in (each.partition("=") for each in sys.argv[1:]):
-            # The Rust client has no generic call, and sends all reads through one function.
-            own = [method for method in methods if name != "rust" or not is_read(method) or method.name == "GetJob"]
-            parts = (own[start::DRIVERS_PER_CLIENT] for start in range(DRIVERS_PER_CLIENT))
-            checks += [pool.submit(check, name, shlex.split(command), part) for part in parts]
-            if name != "rust":
-                keyed = [method for method in methods if method.name in NEVER_REPEATED | NEEDS_OWN_KEY]
-                checks.append(pool.submit(check, name, shlex.split(command), keyed, "own-key"))
-        for each in checks:
-            each.result()
+    commands = {name: shlex.split(command) for name, _, command in (each.partition("=") for each in sys.argv[2:])}
+    cluster = Cluster(sys.argv[1], requires_tokens=True, settings=SETTINGS)
+    with cluster, Client(cluster.replicas[0].address, token=cluster.token, timeout=120) as client:
+        check_all(client, commands, [method for method in methods if method.name not in CHANGE_THE_CLUSTER])
+        for name in CHANGE_THE_CLUSTER:
+            check_all(client, commands, [method for method in methods if method.name == name])
     print(f"repeats passed: {len(methods)} methods")
 
 
