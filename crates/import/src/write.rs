@@ -15,6 +15,7 @@ const ORDER: &[&str] = &[
     "name",
     "schedule",
     "everywhere",
+    "renamed_from",
     "container",
     "command",
     "shell",

@@ -155,6 +155,20 @@ fn piped_crontabs_get_their_own_sets() {
 }
 
 #[test]
+fn piped_crontabs_of_a_host_get_their_own_names() {
+    let options = Options { host: Some("db1".to_owned()), ..Options::default() };
+    let piped = |text: &str| {
+        let source = InputFile { text: text.to_owned(), ..InputFile::default() };
+        Applied::new(import(Tool::Crontab, &[source], &options).unwrap())
+    };
+    let shop = piped("0 1 * * * root /opt/shop/backup\n");
+    assert_ne!(shop.names(), piped("0 1 * * * root /opt/billing/backup\n").names());
+    let edited = piped("0 3 * * * root /opt/more\n0 2 * * * root /opt/shop/backup\n");
+    assert!(edited.names().contains(&shop.names()[0]), "{:?}", edited.names());
+    assert!(shop.imported.text.contains("renamed_from = \"db1-backup\""));
+}
+
+#[test]
 fn the_syntax_of_cronie_is_recognized() {
     let applied = crontab("0 3 * * ~ -n /bin/echo 'a\\\\b'");
     assert_eq!(applied.run("/"), "a\\\\b\n");

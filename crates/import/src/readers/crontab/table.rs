@@ -10,7 +10,7 @@ pub(super) struct Table<'a> {
     pub(super) source: &'a InputFile,
     pub(super) lines: Vec<Parsed<'a>>,
     /// Whether each entry has a user before its command.
-    is_system: bool,
+    pub(super) is_system: bool,
     /// The user of a personal crontab, if known.
     pub(super) owner: Option<String>,
     /// The owner or file name, which keeps action names unique across the host's crontabs.
