@@ -30,8 +30,8 @@ pub(crate) const PAGE_DEFAULT: u64 = 10;
 /// The minimum length of a job id prefix. Shorter ones would quickly become ambiguous.
 pub(crate) const ID_DIGITS_MIN: usize = 4;
 
-/// The maximum size of a JSON body.
-pub(crate) const BODY_BYTES_MAX: usize = 1024 * 1024;
+/// The maximum size of a JSON body. Escapes can triple the size of an application's payload.
+pub(crate) const BODY_BYTES_MAX: usize = GRPC_MESSAGE_BYTES_MAX;
 
 /// How much beyond [`BODY_BYTES_MAX`] is read and discarded before the error is sent. Closing a connection
 /// while the client is still writing can lose the response (RFC 9112, 9.6).
@@ -59,9 +59,6 @@ pub(crate) const GRPC_MESSAGE_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// The maximum size of a declarations request, which only administrators can send. A file with 10,000 actions
 /// and 50,000 schedules has 11 MB.
 pub(crate) const DECLARATIONS_BYTES_MAX: usize = 16 * 1024 * 1024;
-
-/// The maximum size of a JSON batch. It equals the gRPC limit, and allows 400 bytes for each of 10,000 jobs.
-pub(crate) const BATCH_BYTES_MAX: usize = GRPC_MESSAGE_BYTES_MAX;
 
 /// The largest batch that is validated without first moving the thread's other tasks elsewhere.
 pub(crate) const SMALL_BATCH_MAX: usize = 256;

@@ -5,7 +5,7 @@ use std::time::Duration;
 const KIB: usize = 1024;
 const MIB: usize = 1024 * KIB;
 
-/// The size limit of a log entry. It is far above an ordinary command (a 1 MiB body), and far below what
+/// The size limit of a log entry. It is far above an ordinary command (a 4 MiB body), and far below what
 /// would stall the writer thread.
 pub const ENTRY_BYTES_MAX: usize = 16 * MIB;
 

@@ -164,11 +164,7 @@ fn wrong_bodies(operation: &ApiOperation, cases: &mut Vec<Case>) {
     };
     // Unknown fields are skipped without validation, so use a known one.
     let known = operation.fields.iter().flatten().map(|(name, _)| name).next().expect("no field");
-    let bytes = match path.as_str() {
-        "/declarations" => 16 << 20,
-        "/jobs/batch" => 4 << 20,
-        _ => 1 << 20,
-    };
+    let bytes = if path == "/declarations" { 16 << 20 } else { 4 << 20 };
     let large = format!(r#"{{"parameters":{{"p":"{}"}}}}"#, "x".repeat(bytes)).into_bytes();
     let bodies = [
         ("an open brace", b"{".to_vec(), NOT_JSON),

@@ -7,7 +7,7 @@ use flate2::read::MultiGzDecoder;
 use prost::Message;
 
 use crate::api::{ApiError, Batch};
-use crate::limits::BATCH_BYTES_MAX;
+use crate::limits::GRPC_MESSAGE_BYTES_MAX;
 
 /// A `SubmitJobsRequest` whose jobs are decoded as zero-sized values.
 #[derive(Message)]
@@ -21,7 +21,7 @@ pub(super) fn check_count(body: &[u8]) -> Result<(), ApiError> {
     let [is_compressed, _, _, _, _, message @ ..] = body else { return Ok(()) };
     let mut decompressed = Vec::new();
     if *is_compressed != 0 {
-        let max = u64::try_from(BATCH_BYTES_MAX).unwrap_or(u64::MAX);
+        let max = u64::try_from(GRPC_MESSAGE_BYTES_MAX).unwrap_or(u64::MAX);
         drop(MultiGzDecoder::new(message).take(max).read_to_end(&mut decompressed));
     }
     let mut counted = JobCounter::default();

@@ -129,7 +129,7 @@ impl Input<'_> {
     }
 
     pub(super) async fn batch(&self, body: Body) -> Result<Batch, ApiError> {
-        let bytes = body::read(self.headers, body, limits::BATCH_BYTES_MAX).await?;
+        let bytes = body::read(self.headers, body, limits::BODY_BYTES_MAX).await?;
         self.check_query(&[])?;
         Ok(body::parse(self.call, bytes, batch::batch).await?.with_key(self.key()?))
     }

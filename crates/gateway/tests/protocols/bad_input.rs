@@ -81,17 +81,17 @@ async fn invalid_submissions_get_the_right_code() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn bodies_over_one_mib_are_too_large() {
+async fn bodies_over_four_mib_are_too_large() {
     let cluster = TestCluster::start().await;
     let body = |bytes: usize| format!(r#"{{"action":"noop","x":"{}"}}"#, "x".repeat(bytes));
-    let limit = 1 << 20;
+    let limit = 4 << 20;
     let fits = body(limit - body(0).len());
     assert_eq!(cluster.post("/api/v0/jobs", &fits).await.status, 202);
     let over = body(limit + 1 - body(0).len());
-    for large in [over, body(2 << 20), body(8 << 20)] {
+    for large in [over, body(5 << 20), body(9 << 20)] {
         let response = cluster.post("/api/v0/jobs", &large).await;
         assert_eq!(response.refusal(), (413, "TOO_LARGE".to_owned()), "{} bytes", large.len());
-        if large.len() > 4 << 20 {
+        if large.len() > 8 << 20 {
             continue;
         }
         let mut chunks = String::new();
@@ -111,7 +111,7 @@ async fn bodies_over_one_mib_are_too_large() {
     let response = cluster
         .ask(
             "POST /api/v0/jobs HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\n\
-             Content-Length: 1048577\r\n\r\n",
+             Content-Length: 4194305\r\n\r\n",
         )
         .await;
     assert_eq!(response.refusal(), (413, "TOO_LARGE".to_owned()));
