@@ -102,3 +102,16 @@ fn mail_adapts_to_a_restrictive_self_signed_server() {
     let body = text(&mail["text"]);
     assert!(body.contains("line 50:") && !body.contains("line 1:"), "{body}");
 }
+
+#[test]
+#[ignore = "needs python3-aiosmtpd"]
+fn a_throttled_login_uses_no_retry() {
+    let cluster = cluster(&["declared_actions = true"]);
+    let server = MailServer::new(&cluster, 2587, "starttls").start();
+    write_secret(&cluster, "smtp", PASSWORD);
+    let login = "user = 'busy', password = '{secret:smtp}'";
+    let keys = format!("{TO}, {login}, ca = '{}'", path(&server.ca));
+    apply(&cluster, &(server.notifier("ops", &keys) + "retries = 0\n"));
+    cluster.stint(&["notifier", "test", "ops", "--timeout", "60s"]).assert_code(0);
+    assert_eq!(server.mails().len(), 1);
+}

@@ -44,6 +44,10 @@ class Handler:
 
 
 def log_in(server, session, envelope, mechanism, given):
+    if given.login == b"busy":
+        is_first = "login" not in throttled
+        throttled.add("login")
+        return AuthResult(success=not is_first, handled=False, message="454 too many logins" if is_first else None)
     is_known = (given.login, given.password) == (b"stint@example.org", password.encode())
     return AuthResult(success=is_known, handled=False)
 
