@@ -19,7 +19,7 @@ def main() -> None:
         os.write(0, description().encode())
         return
     known = (work, flaky, doomed, querying, snoozing, long, held, released, parent, waiting, tick, step, alarm, visit)
-    behaviors = {it.__name__: it for it in known}
+    behaviors = {it.__name__: it for it in (*known, echo)}
     job = dict(os.environ)
     while True:
         code = behaviors[sys.argv[1]](job)
@@ -121,6 +121,16 @@ def visit(job: Variables) -> int:
             file.write(f"{piece}\n" * 10_000)
     record("left", piece, marker)
     return work(job)
+
+
+def echo(job: Variables) -> int:
+    """Returns a large payload as its result. A job without one has nothing to do."""
+    if not (path := job.get("STINT_VARIABLES_FILE")):
+        return 0
+    with open(path, encoding="utf-8") as file, open(job["STINT_RESULT"], "wb") as result:
+        variables = json.load(file)
+        result.write(variables["STINT_PARAM_PAYLOAD"].encode())
+    return work(job | variables)
 
 
 def description() -> str:

@@ -25,6 +25,7 @@ from periods import run_schedule_twice, turn_host_off, update_time_zone
 from rollout import roll_out, upgrade_in_place
 from takeover import lose_site
 from teams import add_team
+from values import archive_documents, outlive_a_version
 
 Operation = Callable[[Company], None]
 # The syncs of one replica for one log entry: the log, history, output and its index, and as many in the background.
@@ -127,6 +128,8 @@ OPERATIONS: list[Operation] = [
     roll_out,
     upgrade_in_place,
     deploy,
+    archive_documents,
+    outlive_a_version,
     add_replica,
     add_team,
     maintain,

@@ -113,7 +113,7 @@ func describe() error {
 	}
 	actions, has := map[string]names{}, map[string][]string{}
 	for name, action := range served.Actions {
-		actions[name] = names{action.Required, append([]string{job.VersionParameter}, action.Optional...)}
+		actions[name] = names{action.Required, action.Optional}
 		for version := action.version(); version >= action.oldestVersion(); version-- {
 			has[name] = append(has[name], fmt.Sprint("version ", version))
 		}

@@ -48,5 +48,11 @@ spread = stint.Workflow("spread")
 spread.step(coupon, name="z")
 spread.step(echo, {"value": stint.ITEM}, for_each=spread.parameter("values"))
 
+CONSTANTS = [Decimal("9.90"), "10115", "{day}", DAY, (1, b"\xff"), {1: None}]
+fixed = stint.Workflow("fixed")
+for number, constant in enumerate(CONSTANTS):
+    fixed.step(echo, {"value": constant}, name=f"echo-{number}")
+fixed.step(spread, {"values": CONSTANTS})
+
 outer = stint.Workflow("outer")
 outer.step(spread, {"values": outer.parameter("all")})

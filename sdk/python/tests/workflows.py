@@ -59,6 +59,15 @@ def a_workflow_is_called_like_a_function(cluster: Cluster, client: Client) -> No
     client.apply('set = "typed"', prune=True)
 
 
+def the_constants_of_steps_keep_their_types(cluster: Cluster, client: Client) -> None:
+    client.apply(jobs_file("typed"))
+    run = typed.fixed.submit()
+    equal(run.result(), typed.CONSTANTS)
+    steps = client.workflow_run(run.id).steps[:-1]
+    equal([typed.echo.handle(step.job_id).result() for step in steps], typed.CONSTANTS)
+    client.apply('set = "typed"', prune=True)
+
+
 def exit_code_skips_a_step(cluster: Cluster, client: Client) -> None:
     client.apply(jobs_file("pipeline"))
     run = client.submit("poll")
@@ -82,6 +91,7 @@ def steps_are_validated_when_they_are_added(cluster: Cluster, client: Client) ->
 TESTS = [
     a_workflow_is_called_like_a_function,
     composed_workflow_resumes_after_a_rejection,
+    the_constants_of_steps_keep_their_types,
     exit_code_skips_a_step,
     steps_are_validated_when_they_are_added,
 ]

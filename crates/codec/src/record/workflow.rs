@@ -15,7 +15,7 @@ use crate::DecodeError;
 use crate::convert::{Convert, from_wire, or_default, required};
 
 record! {
-    Step => Step { name, kind, action, after, when, may_fail, skip_exit_codes, parameters, for_each }
+    Step => Step { name, kind, action, after, when, may_fail, skip_exit_codes, parameters, encodings, for_each }
     ForEach => ForEach { items, max_running, max_failures }
     Flow => Flow {
         role: (run, fan_out, approval, wait),

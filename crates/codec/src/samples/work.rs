@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use stint_core::{
     ActionOffer, BackfillChange, Command, Day, Epoch, FailedJob, Flow, Hold, JobSpec, Level,
-    NewJob, NewJobExtra, NewMaintenance, Offer, Parts, PeriodOutcome, Periods, TickPeriod,
-    TimeRange, ValueRules,
+    NewJob, NewJobExtra, NewMaintenance, Offer, Parts, PeriodOutcome, Periods, Step, StepKind,
+    Template, TickPeriod, TimeRange, ValueRules, Workflow,
 };
 
 use super::{JOB, capacity, worker_id};
@@ -22,6 +22,14 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
         declared: None,
         profile: None,
     };
+    let step = Step {
+        parameters: [("p".to_owned(), Template::parse("1").expect("a valid template"))].into(),
+        encodings: [("p".to_owned(), "{}".to_owned())].into(),
+        ..Step::new("s", StepKind::Action, "a")
+    };
+    let workflow = Some(Workflow::new(vec![step]).expect("a valid workflow").into());
+    let actions = [("w".into(), ActionOffer { workflow, ..ActionOffer::default() })].into();
+    let with_step = Offer { actions, ..offer.clone() };
     let range = TimeRange { after: at(5), until: at(7) };
     let dismiss =
         BackfillChange::Dismiss { cron: "a".into(), range, from: Some(Day(-1)), to: Some(Day(2)) };
@@ -31,6 +39,7 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
     vec![
         ("returning_child", Command::Submit(retry)),
         ("values", Command::Offer(Box::new(offer))),
+        ("step_encodings", Command::Offer(Box::new(with_step))),
         ("dismiss_dates", Command::Backfill(Box::new(dismiss))),
     ]
 }

@@ -7,7 +7,8 @@ use crate::change::offer::{self, action_is_open};
 use crate::record::bounds::{at_most, completed_within_limits, run_within_limits, truncated};
 use crate::record::{
     Answer, Cron, CronKey, CronPolicy, Event, Events, Feature, Firing, JobSpec, NewCron, OldRule,
-    Refusal, Reply, ScheduledTime, SkipReason, Span, TickRecord, TimeRange, Timeout, limits,
+    Parameters, Refusal, Reply, ScheduledTime, SkipReason, Span, TickRecord, TimeRange, Timeout,
+    limits,
 };
 use crate::state::State;
 
@@ -89,10 +90,18 @@ pub(crate) fn put(state: &mut State, events: &mut Events, mut new: NewCron) -> A
 /// Gives the deployed version to new values. A value that is put again without an encoding keeps its own, because most
 /// clients change a cron by sending back what they have read.
 fn record_encodings(state: &State, spec: &mut JobSpec, previous: Option<&Cron>) {
-    let Some(all) = &mut spec.parameters else { return };
     let mut repeated = previous.and_then(|it| it.spec.parameters.clone()).unwrap_or_default();
+    let version = state.value_rules(&spec.action).version;
+    let Some(all) = spec.parameters.as_mut().filter(|all| !all.is_empty()) else {
+        if previous.is_none() || !Parameters::new().repeats(&repeated) {
+            spec.record_version(version);
+        } else if !repeated.is_empty() {
+            spec.parameters = Some(repeated);
+        }
+        return;
+    };
     repeated.retain(|name, value| all.get(name) == Some(value) && all.encoding(name).is_none());
-    all.record_version(state.value_rules(&spec.action).version);
+    all.record_version(version);
     all.overlay(&repeated);
 }
 

@@ -162,7 +162,10 @@ pub(crate) fn check_declared_parameters(state: &State, spec: &JobSpec) -> Result
     let Some(offer) = state.offer(&spec.action) else { return Ok(()) };
     let none = Parameters::new();
     let parameters = spec.parameters.as_ref().unwrap_or(&none);
-    offer.declarations.check(parameters).map_err(|mismatch| to_refusal(&spec.action, mismatch))
+    offer
+        .declarations
+        .check(parameters, state.level)
+        .map_err(|mismatch| to_refusal(&spec.action, mismatch))
 }
 
 /// Refuses parameters that cannot be passed as environment variables. Built-in actions are exempt because

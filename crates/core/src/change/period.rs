@@ -139,6 +139,7 @@ fn merge(state: &mut State, cron: &Cron, time: ScheduledTime) -> Option<JobId> {
     let job = newest(state, cron, time, None).filter(|job| job.work_started_at().is_none())?;
     // An edit may be the very reason why a new job could start.
     let mut spec = cron.spec.clone();
+    spec.record_version(state.value_rules(&spec.action).version);
     offer::complete(state, &mut spec, cron.retries);
     job.extra().cron?.tick?;
     let own = job.period().filter(|_| job.spec == spec)?;

@@ -10,7 +10,7 @@ use crate::change::{correct, dependants, failures, family, workflow};
 use crate::record::bounds::{at_most, completed_within_limits, run_within_limits};
 use crate::record::{
     Adopted, Answer, ConsequenceKind, Event, Events, Feature, Job, JobExtra, JobId, NewJob,
-    OldRule, Origin, Quota, Refusal, Reply, ScheduledTime, Start, limits,
+    OldRule, Origin, Parameters, Quota, Refusal, Reply, ScheduledTime, Start, limits,
 };
 use crate::state::{Shape, State};
 
@@ -107,7 +107,7 @@ pub(crate) fn insert_job(
 pub(crate) fn build_job(state: &State, mut new: NewJob) -> Result<Job, Refusal> {
     new.scheduled_at = new.start_time(state.now);
     let values = state.value_rules(&new.spec.action);
-    new.spec.parameters.iter_mut().for_each(|all| all.record_version(values.version));
+    let is_bare = new.spec.record_version(values.version);
     within_limits(state, &new)?;
     let (parent, submitted_by) = (new.parent_id(), new.submitted_by());
     match new.parent {
@@ -116,7 +116,7 @@ pub(crate) fn build_job(state: &State, mut new: NewJob) -> Result<Job, Refusal> 
         None => parent.map_or(Ok(()), |parent| family::may_take_back(state, parent))?,
     }
     // A manual retry already has its parameters from the original job.
-    let (retries, given) = match new.retry_from {
+    let (retries, mut given) = match new.retry_from {
         None => offer::complete(state, &mut new.spec, new.retries),
         Some(_) if state.level.supports(Feature::LastingWork) => {
             let (retries, defaulted) = offer::complete_options(state, &mut new.spec, new.retries);
@@ -124,6 +124,8 @@ pub(crate) fn build_job(state: &State, mut new: NewJob) -> Result<Job, Refusal> 
         }
         Some(_) => (new.retries.unwrap_or(0), offer::AppliedDefaults::default()),
     };
+    // Like a default, it is no part of the submission that a repetition must match.
+    given.parameters.extend(is_bare.then(|| Parameters::VERSION.to_owned()));
     let has_delay = new.extra.as_ref().is_some_and(|extra| extra.delay.is_some());
     let submitter = new.extra.as_mut().and_then(|extra| extra.submitter.take());
     let trace = new.extra.take().and_then(|extra| extra.trace);

@@ -3,7 +3,7 @@
 use derive_more::Display;
 
 use crate::record::bounds::count;
-use crate::record::{Parameters, limits};
+use crate::record::{Feature, Level, Parameters, limits};
 
 /// The rules for one parameter of an action.
 ///
@@ -147,13 +147,14 @@ impl Declarations {
     ///
     /// # Errors
     /// Returns the first invalid parameter in name order.
-    pub fn check(&self, parameters: &Parameters) -> Result<(), Mismatch> {
-        self.invalid_parameter(parameters).map_or(Ok(()), |invalid| Err(invalid.into()))
+    pub fn check(&self, parameters: &Parameters, level: Level) -> Result<(), Mismatch> {
+        self.invalid_parameter(parameters, level).map_or(Ok(()), |invalid| Err(invalid.into()))
     }
 
     pub(crate) fn invalid_parameter<'a>(
         &'a self,
         parameters: &'a Parameters,
+        level: Level,
     ) -> Option<InvalidParameter<'a>> {
         for (name, declared) in &self.parameters {
             let problem = match parameters.get(name) {
@@ -164,7 +165,10 @@ impl Declarations {
                 return Some(InvalidParameter { name, problem });
             }
         }
-        let unknown = |name: &&str| self.is_closed && !self.parameters.contains_key(*name);
+        let is_version = |name| name == Parameters::VERSION && level.supports(Feature::LargeValues);
+        let unknown = |name: &&'a str| {
+            self.is_closed && !self.parameters.contains_key(*name) && !is_version(*name)
+        };
         let name = parameters.keys().find(unknown)?;
         Some(InvalidParameter { name, problem: ParameterProblem::Undeclared })
     }

@@ -1,12 +1,13 @@
 //! The sizes and versions of the values that an action's deployed code reads.
 //!
-//! A value has its version in its encoding, so the version follows it into retries, ticks and checkpoints.
+//! A value has its version in its encoding, so the version follows it into retries, ticks and checkpoints. A job
+//! without a value gets one for that purpose.
 
 use std::collections::BTreeMap;
 
 use serde_json::value::RawValue;
 
-use crate::record::{Parameters, limits};
+use crate::record::{JobSpec, Parameters, limits};
 
 /// The values that the deployed code of an application's action reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, GetSize)]
@@ -37,15 +38,35 @@ impl ValueRules {
     }
 }
 
+impl JobSpec {
+    /// Gives this version to the parameters that have none. Returns whether it had to add [`Parameters::VERSION`].
+    pub(crate) fn record_version(&mut self, version: Option<u32>) -> bool {
+        version.is_some() && self.parameters.get_or_insert_default().record_version(version)
+    }
+}
+
 impl Parameters {
+    /// The parameter that carries the version of a job without other parameters. No action has to declare it.
+    pub const VERSION: &str = "stint_version";
+
+    /// Checks whether these are the values of `earlier`, from a client that writes no versions.
+    pub fn repeats(&self, earlier: &Self) -> bool {
+        self.encodings().next().is_none()
+            && self.iter().eq(earlier.iter().filter(|(name, _)| *name != Self::VERSION))
+    }
+
     /// Returns the oldest version that their encodings have.
     pub fn version(&self) -> Option<u32> {
         self.encodings().filter_map(|(_, encoding)| version_in(encoding)).min()
     }
 
-    /// Gives this version to the values that have none.
-    pub(crate) fn record_version(&mut self, version: Option<u32>) {
-        let Some(version) = version else { return };
+    /// Gives this version to the values that have none. Returns whether it had to add [`Self::VERSION`].
+    pub(crate) fn record_version(&mut self, version: Option<u32>) -> bool {
+        let Some(version) = version else { return false };
+        let was_empty = self.is_empty();
+        if was_empty {
+            self.insert(Self::VERSION.to_owned(), version.to_string());
+        }
         let versioned = self.keys().filter_map(|name| {
             let encoding = self.encoding(name).unwrap_or(r#"{"type":"any"}"#);
             if version_in(encoding).is_some() {
@@ -60,6 +81,7 @@ impl Parameters {
         for (name, encoding) in versioned.collect::<Vec<_>>() {
             self.set_encoding(&name, &encoding);
         }
+        was_empty
     }
 }
 

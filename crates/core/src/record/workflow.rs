@@ -61,6 +61,8 @@ pub struct Step {
     /// The exit codes that skip the step without failing it.
     pub skip_exit_codes: BTreeSet<i32>,
     pub parameters: BTreeMap<String, Template>,
+    /// The encodings of those parameters that a client library has written.
+    pub encodings: BTreeMap<String, String>,
     pub for_each: Option<ForEach>,
 }
 
@@ -244,6 +246,7 @@ impl Step {
             may_fail: false,
             skip_exit_codes: BTreeSet::new(),
             parameters: BTreeMap::new(),
+            encodings: BTreeMap::new(),
             for_each: None,
         }
     }
@@ -300,7 +303,9 @@ impl Step {
             StepKind::Wait { action, .. } => action.len(),
             StepKind::Action | StepKind::Command => 0,
         };
-        let names = self.after.iter().chain(self.parameters.keys()).map(|name| name.len() + 2);
+        let names = self.after.iter().chain(self.parameters.keys());
+        let names =
+            names.chain(self.encodings.iter().flat_map(<[_; 2]>::from)).map(|it| it.len() + 2);
         self.name.len()
             + self.action.len()
             + message
@@ -337,6 +342,14 @@ impl Step {
         if let Some((key, _)) = self.templates().find(misplaced) {
             return Err(
                 self.error(key, "{item} exists only in the parameters of a `for_each` step")
+            );
+        }
+        let is_valid = |(name, text): (&String, &String)| {
+            self.parameters.contains_key(name) && is_encoding(text)
+        };
+        if !self.encodings.iter().all(is_valid) {
+            return Err(
+                self.error("encodings", "expected a JSON object for one of the `parameters`")
             );
         }
         let at_once = self.for_each.as_ref().and_then(|for_each| for_each.max_running);

@@ -44,7 +44,9 @@ impl Rules {
     /// Validates one job's parameters.
     pub(crate) fn check(&mut self, given: &Parameters) -> Result<(), String> {
         let Self { declarations, patterns } = self;
-        declarations.check(given).map_err(|err| format_problem(&err.parameter, &err.problem))?;
+        declarations
+            .check(given, stint_core::Level::NEWEST)
+            .map_err(|err| format_problem(&err.parameter, &err.problem))?;
         for (name, pattern, value) in declarations.patterns(given) {
             let read = match patterns.entry(pattern.to_owned()) {
                 Entry::Occupied(entry) => entry.into_mut(),

@@ -8,7 +8,9 @@ use stint_core::{ForEach, Span, Step, StepKind, Template, WaitBy, When};
 use toml::Spanned;
 
 use crate::error::Errors;
-use crate::schema::{ParameterValues, StringList, Table as _, Value as _, table, value, variants};
+use crate::schema::{
+    ParameterValues, StringList, Strings, Table as _, Value as _, table, value, variants,
+};
 use crate::text::Delay;
 use crate::toml_text::{Keys, line, list};
 
@@ -28,6 +30,7 @@ table! {
     max_failures: Option<Spanned<u32>> =
         step.for_each.as_ref().and_then(|it| Some(it.max_failures?.to_string())),
     parameters: Option<Spanned<ParameterValues>> = write_templates(step),
+    encodings: Option<Strings> => encodings,
 }
 
 table! {
@@ -85,6 +88,7 @@ impl StepTable {
         "for_each",
         "max_failures",
         "parameters",
+        "encodings",
     ];
 
     /// Converts the table. [`stint_core::Workflow::new`] checks the step against the others.

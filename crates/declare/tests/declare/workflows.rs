@@ -20,6 +20,7 @@ skip_exit_codes = [3, 99]
 for_each = "{result:shops}"
 max_running = 8
 parameters = { day = "{scheduled:date}", shop = "{item.id} in {region}" }
+encodings.day = '{"type":"date"}'
 command = ["export", "{param:shop}", "{param:region}"]
 
 [actions.nightly.steps.review]

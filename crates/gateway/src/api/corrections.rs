@@ -85,6 +85,10 @@ impl Api {
             let problem = format!("the job has no parameter {:?}", shown(name));
             return Err(ApiError::invalid_value("without", problem));
         }
+        if !correction.parameters.is_empty() {
+            // The new values have their own version.
+            all.remove(Parameters::VERSION);
+        }
         all.overlay(&correction.parameters);
         self.check_no_imitation(caller, spec)?;
         Patterns::default().check(&self.replica, spec)

@@ -131,6 +131,23 @@ async fn check_outdated_schedule(cluster: &TestCluster) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_recorded_version_is_no_difference() {
+    let cluster = TestCluster::start().await;
+    let action = "[actions.pay]\napplication = 'pay'\ncode_version = 1";
+    apply(&cluster, &format!("set = 'pay'\n[applications.pay]\n{LARGE}{action}")).await;
+    for keys in ["name = 'bare'", "name = 'fee'\nparameters.euros = 5"] {
+        let file =
+            format!("[[actions.pay.schedules]]\nschedule = '@yearly'\nmanual = true\n{keys}");
+        assert_ne!(apply(&cluster, &file).await, json!([]));
+        assert_eq!(apply(&cluster, &file).await, json!([]));
+    }
+    let exported = export(&cluster).await;
+    assert!(exported.contains("stint_version"), "{exported}");
+    assert_eq!(apply(&cluster, &exported).await, json!([]));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn export_and_apply_are_inverses() {
     for seed in 0..seeds(16) {
         let (first, second) = tokio::join!(TestCluster::start(), TestCluster::start());

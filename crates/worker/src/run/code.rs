@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use parking_lot::Mutex;
-use stint_core::{Job, Signature};
+use stint_core::{Job, Parameters, Signature};
 use stint_declare::Action;
 use stint_pause::RetryPause;
 use tokio::sync::{Notify, Semaphore};
@@ -206,9 +206,10 @@ impl Loaded {
         if let Some(need) = needs.find(|need| !is_met(need)) {
             return Err(format!("its code lacks {need:?}; the job waits for the code {deployed}"));
         }
+        let version = action.application.values.version.map(|_| Parameters::VERSION.to_owned());
         Ok(parameters.clone().map(|it| Signature {
             required: it.required,
-            optional: it.optional,
+            optional: it.optional.into_iter().chain(version).collect(),
             deployed,
         }))
     }

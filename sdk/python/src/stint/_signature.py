@@ -54,14 +54,14 @@ class Signature:
         return sorted({f"{name}.{trait}" for name, each in self.converters.items() for trait in traits(each.schema)})
 
     def parameters(self, /, *args: object, **kwargs: object) -> dict[str, str]:
-        given = self._bind(args, kwargs).items()
+        return {name: self.parameter(name, value) for name, value in self._bind(args, kwargs).items()}
+
+    def parameter(self, name: str, value: object) -> Encoded:
         # A key must match what other clients send.
-        return {
-            name: self.converters[name].to_parameter(value, is_bare=name in self._key_names) for name, value in given
-        }
+        return self.converters[name].to_parameter(value, is_bare=name in self._key_names)
 
     def constant(self, name: str, value: object) -> str:
-        """Encodes an argument for a declaration, which has no encodings."""
+        """Encodes a declared default, which has no encoding."""
         return str(self.converters[name].to_parameter(value, is_bare=name in self._key_names, is_constant=True))
 
     def scheduled(self, name: str, value: object) -> object:
@@ -75,7 +75,7 @@ class Signature:
             if not is_plain(read):
                 return value
             value = read
-        return converter.to_parameter(value, is_bare=name in self._key_names)
+        return self.parameter(name, value)
 
     def check_names(self, arguments: Mapping[str, object]) -> None:
         """Raises `TypeError` if an argument is missing or unknown."""

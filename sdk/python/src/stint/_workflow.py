@@ -8,7 +8,7 @@ from typing import Any, Literal, Optional
 
 from . import _values as values
 from ._client import AsyncClient
-from ._converter import Converter
+from ._converter import Converter, Encoded
 from ._function import Function
 from ._project import Project
 from ._submitter import Submitter
@@ -90,13 +90,16 @@ class Workflow(Submitter[..., Any]):
         constants = {key: value for key, value in arguments.items() if not isinstance(value, Value)}
         if function:
             function.signature.check_names(arguments)
-            constants = {key: function.signature.constant(key, value) for key, value in constants.items()}
+            constants = {key: function.signature.parameter(key, value) for key, value in constants.items()}
+        elif isinstance(action, Workflow):
+            constants = {key: action._constant(key, value) for key, value in constants.items()}
         for key, value in arguments.items():
             if isinstance(value, Value) and value.placeholder in self.parameters:
                 inner = action._converters.get(key, []) if isinstance(action, Workflow) else []
                 own = [function.signature.converters[key]] if function else inner
                 self._converters.setdefault(value.placeholder, []).extend(own)
         parameters = {key: self._template(constants.get(key, value)) for key, value in arguments.items()}
+        encodings = {key: text.encoding for key, text in constants.items() if isinstance(text, Encoded)}
         table: dict[str, object] = {
             "action": target,
             "may_fail": may_fail or None,
@@ -104,6 +107,7 @@ class Workflow(Submitter[..., Any]):
             "for_each": for_each and self._template(for_each),
             "max_running": max_running,
             "parameters": parameters or None,
+            "encodings": encodings or None,
         }
         gathered = tuple(key for key, value in arguments.items() if isinstance(value, Step) and is_fan_out(value))
         name = name or target
@@ -139,6 +143,15 @@ class Workflow(Submitter[..., Any]):
             for other in others:
                 other.from_parameter(parameters[name])
         return parameters
+
+    def _constant(self, name: str, value: object) -> object:
+        """Encodes an argument of a nested run. A string that is not of the right type is read as in a jobs file."""
+        try:
+            return self.encode(**{name: value})[name]
+        except TypeError:
+            if isinstance(value, str):
+                return value
+            raise
 
     def _has_large_values(self) -> bool:
         return bool(self.keys.get("large_values"))

@@ -178,6 +178,9 @@ impl Generator<'_> {
             }
             _ => step.skip_exit_codes = [9].into(),
         }
+        if step.parameters.contains_key("x") && self.is_at(stint_core::Level::new(10)) {
+            step.encodings.extend(self.encoding().map(|text| ("x".to_owned(), text.to_owned())));
+        }
         step
     }
 

@@ -23,8 +23,9 @@ pub(super) fn of_invalid_parameters(state: &State, spec: &JobSpec) -> Option<Phr
         return Some(Phrase::name_too_long(longest, limits::NAME_BYTES_MAX));
     }
     let action = spec.action.as_str();
-    let declared =
-        state.offer(action).and_then(|offer| offer.declarations.invalid_parameter(parameters));
+    let declared = state
+        .offer(action)
+        .and_then(|offer| offer.declarations.invalid_parameter(parameters, state.level));
     let has_process = !BUILT_IN_ACTIONS.contains(&action);
     let InvalidParameter { name, problem } = declared.or_else(|| {
         has_process.then(|| unpassable_parameter(parameters, values.is_large)).flatten()

@@ -78,7 +78,8 @@ impl StepParameters {
                     .map_err(|problem| Phrase::in_parameter(name, problem))?
             };
             bytes += bound.text_bytes();
-            if let Some(text) = template.encoding(scope, &mut reader) {
+            let declared = step.encodings.get(name).cloned();
+            if let Some(text) = declared.or_else(|| template.encoding(scope, &mut reader)) {
                 bytes += text.len();
                 encodings.insert(name.clone(), text);
             }
@@ -102,7 +103,14 @@ impl StepParameters {
     /// the JSON text of the item, or empty.
     pub(super) fn fill(&self, state: &State, job: &Job, item: &str) -> Result<Filled, Phrase> {
         let mut spec = job.spec.clone();
-        if !self.all.is_empty() {
+        let code_version = job.step().and_then(|link| link.context.code_version);
+        if self.all.is_empty() {
+            // The defaults belong to the code, so they get no version.
+            let mut own = Parameters::new();
+            if own.record_version(code_version) {
+                spec.parameters.get_or_insert_default().overlay(&own);
+            }
+        } else {
             let mut all = spec.parameters.as_ref().map_or_default(BTreeMap::from);
             let (mut bytes, mut reader) = (0, JsonReader::default());
             let mut encodings = Vec::new();
@@ -125,7 +133,7 @@ impl StepParameters {
             for (name, text) in encodings {
                 all.set_encoding(name, &text);
             }
-            all.record_version(job.step().and_then(|link| link.context.code_version));
+            all.record_version(code_version);
         }
         if let Some(problem) = description::of_invalid_parameters(state, &spec) {
             return Err(problem);

@@ -37,7 +37,10 @@ impl Command {
     }
 
     fn has_value_rules(&self) -> bool {
-        let has_rules = |offer: &ActionOffer| offer.values != ValueRules::default();
+        let has_rules = |offer: &ActionOffer| {
+            let mut steps = offer.workflow.iter().flat_map(|it| it.steps());
+            offer.values != ValueRules::default() || steps.any(|it| !it.encodings.is_empty())
+        };
         if let Self::Declare(new) = self {
             new.changes
                 .iter()

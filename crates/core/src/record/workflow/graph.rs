@@ -51,8 +51,9 @@ pub(super) fn links_of(steps: &[Step]) -> Vec<Links> {
         }
         if let Some(own) = links.get_mut(index) {
             own.predecessors = predecessors.into_iter().collect();
-            own.templates =
-                digest(step.parameters.iter().flat_map(|(name, it)| [name.as_str(), it.text()]));
+            let templates =
+                step.parameters.iter().flat_map(|(name, it)| [name.as_str(), it.text()]);
+            own.templates = digest(templates.chain(step.encodings.values().map(String::as_str)));
         }
     }
     links

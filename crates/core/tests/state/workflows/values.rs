@@ -2,7 +2,7 @@
 
 use stint_core::{
     ActionOffer, Command, CronKey, JobId, JobSpec, NewCron, Parameters, Refusal, RunOptions,
-    ScheduledTime, ValueRules, limits,
+    ScheduledTime, Step, ValueRules, limits,
 };
 
 use super::cluster::{Cluster, FLOW, WORK, parameter, put, reading, step};
@@ -82,6 +82,54 @@ fn a_step_gets_a_large_result_with_the_version_of_its_run() {
     cluster.run(run, "a", 0, &"x".repeat(MIB));
     let reader = cluster.step(run, "b");
     assert_eq!((parameter(&reader, "x").len(), version(&cluster, reader.id)), (MIB, Some(1)));
+}
+
+#[test]
+fn a_job_without_parameters_waits_for_code_of_its_version() {
+    let mut cluster = Cluster::with(vec![step("a", &[])]);
+    deploy(&mut cluster, 1, 1);
+    let new = cluster.new_job(WORK);
+    let submitted = cluster.submit(new.clone());
+    let emptied = submit(&mut cluster, "5");
+    cluster.ok(Command::Correct { job: emptied, parameters: Parameters::new() });
+    let run = cluster.start(FLOW);
+    let put = Command::PutCron(Box::new(NewCron {
+        spec: JobSpec::of(WORK),
+        ..crate::bounds::cluster::new_cron()
+    }));
+    cluster.ok(put.clone());
+
+    deploy(&mut cluster, 2, 2);
+    cluster.ok(put);
+    let (cron, tick) = (CronKey::from(WORK), cluster.new_job(WORK));
+    let id_sequence = tick.id_sequence;
+    cluster.ok(Command::RunCron { cron, job: tick.id, id_sequence, options: None });
+    assert!(cluster.job(submitted).matches_submission(&new));
+    for id in [submitted, emptied, cluster.step(run, "a").id, tick.id] {
+        assert_eq!(version(&cluster, id), Some(1));
+    }
+    assert_eq!(claimed(&mut cluster), []);
+}
+
+#[test]
+fn no_action_has_to_declare_the_version() {
+    let mut cluster = Cluster::new();
+    let mut offer = ActionOffer::default();
+    (offer.declarations.is_closed, offer.values.version) = (true, Some(2));
+    cluster.declare(vec![put(WORK, offer)]);
+    let new = cluster.new_job(WORK);
+    let id = cluster.submit(new);
+    assert_eq!(version(&cluster, id), Some(2));
+}
+
+#[test]
+fn a_step_gives_its_constants_their_encodings() {
+    let encodings = [("x".to_owned(), r#"{"type":"date"}"#.to_owned())].into();
+    let mut cluster = Cluster::with(vec![Step { encodings, ..reading("a", "2027-01-04") }]);
+    deploy(&mut cluster, 1, 1);
+    let run = cluster.start(FLOW);
+    let parameters = cluster.step(run, "a").spec.parameters.clone().unwrap();
+    assert_eq!(parameters.encoding("x"), Some(r#"{"type":"date","version":1}"#));
 }
 
 #[test]

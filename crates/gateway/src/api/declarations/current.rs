@@ -131,8 +131,8 @@ impl CurrentDeclarations {
             let (new, old) = (action.application.values, self.action(name)?.offer.values);
             let is_changed = new.version.is_some_and(|version| version != old.version.unwrap_or(1));
             let mut affected = self.crons_of(name).filter(|cron| {
-                let all = cron.spec.parameters.as_ref().filter(|all| !all.is_empty());
-                let is_unknown = is_changed && all.is_some_and(|all| all.version().is_none());
+                let all = cron.spec.parameters.as_ref();
+                let is_unknown = is_changed && all.and_then(Parameters::version).is_none();
                 (is_unknown || new.unreadable(all).is_some())
                     && file.schedule(name, cron.name.as_deref()).is_none()
             });

@@ -27,7 +27,13 @@ pub(super) fn changes(
             )));
         }
         let previous = state.cron(manual.key()).map(|cron| &**cron);
-        let wanted = Schedule { is_manual: false, ..manual.clone() };
+        let mut wanted = Schedule { is_manual: false, ..manual.clone() };
+        // Unchanged values keep the version that the cluster has given them.
+        if let Some(stored) = previous.and_then(|it| it.spec.parameters.as_ref())
+            && wanted.parameters.repeats(stored)
+        {
+            wanted.parameters.clone_from(stored);
+        }
         let [old, new] = [previous.map(schedule), Some(wanted)]
             .map(|one| File { schedules: one.into_iter().collect(), ..File::default() });
         let found = differences(&old, &new, false);
