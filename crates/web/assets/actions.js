@@ -172,7 +172,7 @@ function one() {
   }
   const refresh = follow(["crons", "cron jobs", "workers", "queues"], load, LOOK_MS);
   // `load` reports an action that the user may not see.
-  const loadHistory = async () => history.load(`/actions/${encode(chosen)}/stats`, (await get("/failures", { action: chosen })).total);
+  const loadHistory = async () => history.load(`/actions/${encode(chosen)}/stats`, { unresolved: (await get("/failures", { action: chosen })).total });
   follow(["ended jobs"], () => loadHistory().catch((error) => { if (error.status !== 403) throw error; }), LOOK_MS);
   follow(["jobs"], () => hasSteps && grid.load({ action: chosen }));
 }

@@ -25,12 +25,11 @@ const LONG_WAIT_MS = MINUTE;
 
 /**
  * Merges the samples of a range into slices of equal length, with the peaks and the sums of each.
- * @type {(samples: Sample[], from: number, length: number) => Slice[]}
+ * @type {(samples: Sample[], from: number, step: number) => Slice[]}
  */
-function slicesOf(samples, from, length) {
+function slicesOf(samples, from, step) {
   /** @type {Map<number, Slice>} */
   const all = new Map();
-  const step = length / SLICES;
   for (const { at, ended, due, running, oldestDueMs } of samples.filter((it) => Date.parse(it.at) > from + step)) {
     const start = Math.floor((Date.parse(at) - 1) / step) * step;
     const it = all.get(start) ?? { from: start, until: start, due: 0, running: 0, waitMs: 0, ended: 0, failed: 0 };
@@ -46,20 +45,20 @@ function slicesOf(samples, from, length) {
 
 /**
  * Draws the waiting and running jobs as lines, and below them the finished ones as bars.
- * @param {{slices: Slice[], now: {due: number, running: number}, from: number, until: number, width: number}} view
+ * @param {{slices: Slice[], now: {due: number, running: number}, from: number, until: number, step: number, width: number}} view
  */
-function drawChart({ slices, now, from, until, width }) {
+function drawChart({ slices, now, from, until, step, width }) {
   const x = (/** @type {number} */ at) => LEFT + ((Math.min(at, until) - from) / (until - from)) * (width - LEFT - 4);
   const [middle, bottom] = [TOP + LINES_HEIGHT, TOP + LINES_HEIGHT + BARS_HEIGHT];
   const points = [...slices, { ...now, until }];
   const [peak, most] = [Math.max(1, ...points.flatMap((it) => [it.due, it.running])), Math.max(1, ...slices.map((it) => it.ended))];
   const y = (/** @type {number} */ count) => middle - (count / peak) * LINES_HEIGHT;
   const line = (/** @type {"due" | "running"} */ name) => points.map((it) => `${x(it.until)},${y(it[name])}`).join(" ");
-  const barWidth = (width - LEFT) / SLICES;
+  const widthOf = (/** @type {Slice} */ it) => Math.max(2, x(it.from + step) - x(it.from));
   /** @type {(kind: string, it: Slice, count: number) => unknown} */
   const bar = (kind, it, count) => {
     const height = Math.max(2, (count / most) * (BARS_HEIGHT - 10));
-    return count > 0 && s(`rect.count.${kind}`, { x: x(it.until) - barWidth + 1, y: bottom - height, width: barWidth - 1, height });
+    return count > 0 && s(`rect.count.${kind}`, { x: x(it.from) + 1, y: bottom - height, width: widthOf(it) - 1, height });
   };
   /** @type {(at: number, text: string) => unknown} */
   const label = (at, text) => s("text", { x: LEFT - 6, y: at + 4, "text-anchor": "end" }, text);
@@ -70,7 +69,7 @@ function drawChart({ slices, now, from, until, width }) {
     s("circle.symbol.queued", { cx: x(until), cy: y(now.due), r: 4 }), s("circle.symbol.active", { cx: x(until), cy: y(now.running), r: 4 }));
   const marks = slices.map((it) => mark("slice", `/jobs${query({ since: fieldValue(it.from), until: fieldValue(it.until), tries: true })}`,
     [clock(new Date(it.until).toISOString()), `${number(it.due)} waiting, ${number(it.running)} running`, it.waitMs > 0 && `oldest wait ${span(it.waitMs)}`, `${number(it.ended)} finished, ${number(it.failed)} failed`],
-    s("rect.target", { x: x(it.until) - barWidth, y: TOP, width: barWidth, height: bottom - TOP }), bar("ok", it, it.ended), bar("failed", it, it.failed)));
+    s("rect.target", { x: x(it.from), y: TOP, width: widthOf(it), height: bottom - TOP }), bar("ok", it, it.ended), bar("failed", it, it.failed)));
   return { height: bottom + AXIS_HEIGHT, label: "Waiting, running and finished jobs over time", parts: [axes, marks] };
 }
 
@@ -82,8 +81,11 @@ export function activity() {
   const [figures, since] = [h("div.figures"), h("span")];
   const plot = chart((width) => {
     const until = Math.max(Date.now(), Date.parse(samples.at(-1)?.at ?? "") || 0);
-    fill(since, !(Date.parse(samples[0]?.at) < until - length + MINUTE) && "The chart begins when this replica started.");
-    return drawChart({ slices: slicesOf(samples, until - length, length), now, from: until - length, until, width });
+    const [step, first] = [length / SLICES, Date.parse(samples[0]?.at ?? "") || until];
+    // The few samples of a young replica would be a sliver at the edge.
+    const from = Math.max(until - length, Math.min(first - 2 * step, until - length / 4));
+    fill(since, from > until - length && "The chart begins when this replica started.");
+    return drawChart({ slices: slicesOf(samples, from, step), now, from, until, step, width });
   });
   const element = h("section.card", { id: "activity", "aria-label": "Now" },
     h("div.now", figures, segments("Time range", RANGES, length, (it) => { length = it; plot.draw(); })), plot.element,

@@ -21,7 +21,9 @@ import { MEASURES, percentile, periodLines, runPoints } from "./series.js";
  * @property {Period} [daysTotal]
  * @property {Percentiles} [usualDurationMs]
  * @property {Revision[]} revisions Newest first.
- * @property {number} unresolved
+ * @property {Undone} undone
+ *
+ * @typedef {{unresolved?: number, hasHoles?: boolean}} Undone Work that is not done. It may be older than the runs, or count as canceled.
  *
  * @typedef {"runs" | "hours" | "days"} Range
  */
@@ -77,15 +79,15 @@ function trend(durations) {
 /**
  * @param {Period} total
  * @param {number[]} durations The values for the trend, oldest first.
- * @param {number} unresolved Work that is not done, although it may be older than these runs or count as canceled.
+ * @param {Undone} undone
  */
-function keyFigures({ start, runs, failures, canceled, cpuSeconds, durationMs, waitMs, peakMemoryBytes }, durations, unresolved) {
+function keyFigures({ start, runs, failures, canceled, cpuSeconds, durationMs, waitMs, peakMemoryBytes }, durations, { unresolved = 0, hasHoles }) {
   const decided = runs - canceled;
   // Rounded down, so that a single failure never shows as 100%.
   const rate = decided ? `${Math.floor(((decided - failures) / decided) * 1000) / 10}%` : undefined;
   return [
     figure("Runs", number(runs), `since ${clock(start).slice(0, -3)}`),
-    unresolved > failures ? figure("Succeeded", `${number(decided - failures)} of ${number(runs)}`, `${number(unresolved)} unresolved`, "warn")
+    unresolved > failures || (hasHoles && !failures) ? figure("Succeeded", `${number(decided - failures)} of ${number(runs)}`, unresolved ? `${number(unresolved)} unresolved` : "others did not run", "warn")
       : figure("Succeeded", rate, `${number(failures)} failed${canceled ? `, ${number(canceled)} canceled` : ""}`),
     figure("Median duration", durationMs && span(durationMs.median), durationMs && `p95 ${span(durationMs.p95)}`),
     trend(durations),
@@ -97,11 +99,11 @@ function keyFigures({ start, runs, failures, canceled, cpuSeconds, durationMs, w
 /**
  * Creates the card, which stays hidden until a job has finished.
  * @param {string} action
- * @returns {{element: HTMLElement, load: (path: string, unresolved?: number) => Promise<Run[]>}} `load` returns the recent runs.
+ * @returns {{element: HTMLElement, load: (path: string, undone: Undone) => Promise<Run[]>}} `load` returns the recent runs.
  */
 export function historyView(action) {
   /** @type {Stats} */
-  let stats = { runs: [], hours: [], days: [], revisions: [], unresolved: 0 };
+  let stats = { runs: [], hours: [], days: [], revisions: [], undone: {} };
   /** @type {Range} */
   let range = "runs";
   let measure = MEASURES[0];
@@ -130,7 +132,7 @@ export function historyView(action) {
     fill(edits, revisionNotes(stats.revisions));
     const total = range === "runs" ? totalOf(oldestFirst()) : stats[`${range}Total`];
     const durations = range === "runs" ? oldestFirst().flatMap((it) => (it.status === "done" ? it.durationMs ?? [] : [])) : stats[range].flatMap((it) => it.durationMs?.median ?? []);
-    fill(figures, total && keyFigures(total, durations, stats.unresolved));
+    fill(figures, total && keyFigures(total, durations, stats.undone));
     if (!total) return void fill(key, `No job finished in the last ${range === "hours" ? "48 hours" : "90 days"}.`);
     const line = usual();
     /** @type {[string, string][]} */
@@ -138,10 +140,10 @@ export function historyView(action) {
     fill(key, legend([["ok", "succeeded"], ["failed", "failed"], ["stopped", "canceled"], ...lines]));
   }
 
-  /** @param {string} path */
-  async function load(path, unresolved = 0) {
+  /** @type {(path: string, undone: Undone) => Promise<Run[]>} */
+  async function load(path, undone) {
     const [runs, { revisions }] = await Promise.all([get(path), get("/revisions", { action })]);
-    const fresh = { ...runs, revisions, unresolved, at: undefined };
+    const fresh = { ...runs, revisions, undone, at: undefined };
     if (JSON.stringify(fresh) !== JSON.stringify(stats)) {
       stats = fresh;
       draw();

@@ -72,7 +72,7 @@ async function load() {
   const own = { action, cron: cron.id, limit: JOBS_MAX };
   const [ahead, { history }, { jobs }, unresolved] = await Promise.all([get("/schedules/next", { action, name: cron.name, n: NEXT_SHOWN }),
     get(place(cron, "/history")), get("/jobs", own), get("/jobs", { ...own, unresolved: true })]);
-  const runs = await chart.load(place(cron, "/stats"), unresolved.jobs.length);
+  const runs = await chart.load(place(cron, "/stats"), { unresolved: unresolved.jobs.length, hasHoles: Boolean(cron.holes?.length) });
   const all = await historyRows(cron, history, jobs, runs);
   if (gridFilter !== false) await loadGridFilter(cron);
   const state = JSON.stringify([cron, ahead.ticks, all, unresolved]);

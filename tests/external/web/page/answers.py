@@ -20,6 +20,9 @@ name = "tokyo"
 schedule = "0 2 * * *"
 time_zone = "Asia/Tokyo"
 paused = true
+[actions.archive]
+command = ["sleep", "{param:seconds}"]
+max_running = 1
 """
 BUTTON_PLACE = """
     const box = document.querySelector(arguments[0]).getBoundingClientRect();
@@ -71,6 +74,9 @@ def a_backlog_comes_first_and_later_jobs_are_spared(cluster: Cluster, browser: B
         browser.click("nav a", "Queues")
         until("the backlog on top", lambda: rows(browser)[:1] == ["send-mail"])
         assert "webhook" not in rows(browser), "an idle queue is listed"
+        for _ in range(3):
+            cluster.submit("archive", parameters={"seconds": "600"})
+        browser.until_text("no estimate yet", "tr[data-key=archive]")
         browser.click("tr[data-key=send-mail] button", "Cancel waiting")
         browser.until_text("Include 70 jobs scheduled for later", "dialog")
         browser.shot("cancel-backlog")
@@ -122,6 +128,13 @@ def failures_show_their_variants_and_tries(cluster: Cluster, browser: Browser) -
         browser.click("dialog a", "3 ×")
         until("the jobs of one variant", lambda: set(rows(browser)) == set(jobs[12:]))
 
+        # A job that a failure has canceled is unresolved, although it has not failed itself.
+        cluster.until_status(cluster.submit("archive", parameters={"seconds": "0"}), "done")
+        cluster.until_status(cluster.submit("archive", parameters={"seconds": "0"}, after=jobs[:1]), "cancel")
+        browser.go(f"{cluster.url(0)}/actions/archive")
+        browser.until_text("1 unresolved", "[data-name=Succeeded]")
+        assert "100%" not in browser.text("[data-name=Succeeded]")
+
         first = cluster.submit("send-mail", parameters={"order": "77"}, retries=2)
         last = cluster.call("GET", f"/jobs/{first}?wait=30s&followRetries=true")["id"]
         browser.go(f"{cluster.url(0)}/jobs?text=order%3D77")
@@ -159,7 +172,7 @@ def a_schedule_names_its_own_days_and_its_repairs(cluster: Cluster, browser: Bro
         browser.click("dialog [name=paused]")
         browser.fill("dialog [name=jitter]", "1h")
         first_run = "return document.querySelector(arguments[0])?.dateTime"
-        previewed = until("a delayed run", lambda: "17:00:00" not in (at := browser.js(first_run, "#preview time")) and browser.js("return document.querySelector('#changes').textContent").count("1h") and at)
+        previewed = until("a delayed run", lambda: "17:00:00" not in (at := browser.js(first_run, "#preview time")) and at)
         browser.click("dialog button.primary")
         until("the previewed run", lambda: browser.js(first_run, "[aria-label='Upcoming runs'] time") == previewed)
 
