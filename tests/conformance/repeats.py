@@ -1,4 +1,4 @@
-"""Calls every method with each client on a real cluster, once with a lost answer and once with a duplicated one.
+"""Calls every method on a real cluster, once with a lost answer and once with a duplicated one.
 
     repeats.py STINT NAME=COMMAND...
 
@@ -151,9 +151,13 @@ def check_all(client: Client, commands: dict[str, list[str]], methods: list[Any]
     for user, command in commands.items():
         # The Rust client has no generic call, and sends all reads through one function.
         own = [method for method in methods if user != "rust" or not is_read(method) or method.name == "GetJob"]
-        parts = [(own[start::DRIVERS_PER_FAULT], False) for start in range(DRIVERS_PER_FAULT)]
-        parts += [(keyed, True)] if user != "rust" else []
-        plans += [(user, command, fault, part, has_key) for fault in FAULTS for part, has_key in parts if part]
+        # Only a call with a copy gets two answers. The cluster's part in the others is the same for every client.
+        copied = [each for each in own if "idempotency_key" in each.input_type.fields_by_name or each.name == "GetJob"]
+        for fault in FAULTS:
+            chosen = own if fault == "lost" or user == "python" else copied
+            parts = [(chosen[start::DRIVERS_PER_FAULT], False) for start in range(DRIVERS_PER_FAULT)]
+            parts += [(keyed, True)] if user != "rust" else []
+            plans += [(user, command, fault, part, has_key) for part, has_key in parts if part]
     with ThreadPoolExecutor(len(plans)) as pool:
         checks = [pool.submit(check, client, *plan) for plan in plans]
     problems = [problem for each in checks for problem in each.result()]
