@@ -79,7 +79,7 @@ impl Generator<'_> {
             state: self.text(limits::TRACE_STATE_BYTES_MAX),
         };
         NewJobExtra {
-            is_restricted: self.uses(Feature::LastingWork, 3),
+            is_restricted: self.has_lasting_work() && self.uses(Feature::Maintenance, 3),
             returns_to: None,
             delay: self.maybe(3, || self.span()),
             is_only_retry: false,
@@ -87,6 +87,10 @@ impl Generator<'_> {
             submitted_by: self.maybe(2, || self.parent().job),
             submitter: self.submitter(),
         }
+    }
+
+    fn has_lasting_work(&self) -> bool {
+        self.state().level().supports(stint_core::Feature::LastingWork)
     }
 
     fn unique_key(&self) -> String {
@@ -164,7 +168,7 @@ impl Generator<'_> {
     }
 
     pub(super) fn retry(&mut self) {
-        if self.state().level().supports(stint_core::Feature::LastingWork) && self.one_in(4) {
+        if self.has_lasting_work() && self.one_in(4) {
             let soon = || Span::from_ms(self.one_of(&[0, 1, 5_000, 3_600_000]));
             return self.propose(Command::Update {
                 job: self.some_jobs(1)[0],
@@ -214,7 +218,8 @@ impl Generator<'_> {
             extra: self.uses(Feature::Failures, 2).then(|| {
                 Box::new(NewJobExtra {
                     is_only_retry: true,
-                    returns_to: self.uses(Feature::LastingWork, 2).then(|| self.parent().job),
+                    returns_to: (self.has_lasting_work() && self.uses(Feature::Maintenance, 2))
+                        .then(|| self.parent().job),
                     ..NewJobExtra::default()
                 })
             }),
