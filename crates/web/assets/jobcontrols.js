@@ -1,7 +1,7 @@
 // The buttons of a job's page, and their forms.
 
 import { act, confirm, h, toast } from "./dom.js";
-import { get, may, post, remove } from "./api.js";
+import { get, may, post, query, remove } from "./api.js";
 import { editDialog } from "./edit.js";
 import { freeFields, instant, parametersOf } from "./form.js";
 import { clock, short, statusName } from "./format.js";
@@ -34,7 +34,7 @@ function retryDialog(job, { read, ...form }) {
     ...form, subject: "this job", shown: describe(job),
     load: async () => describe(current = await latestTry(job.id)),
     reopen: () => location.reload(),
-    save: (version) => post(`/jobs/${job.id}/retry`, { ...read(current), ...version }),
+    save: (version) => post(`/jobs/${job.id}/retry${query({ update: !job.finishedAt, again: Boolean(job.finishedAt && job.role === "run") })}`, { ...read(current), ...version }),
     done: (/** @type {Job} */ saved) => (location.pathname.endsWith(saved.id) ? toast("Saved.") : go(`/jobs/${saved.id}`)),
   });
 }
@@ -49,7 +49,7 @@ function editParameters(job) {
     const [before, wanted] = [current.parameters ?? {}, parametersOf(fields.read()) ?? {}];
     const parameters = Object.fromEntries(Object.entries(wanted).filter(([name, value]) => before[name] !== value));
     const without = Object.keys(before).filter((name) => !Object.hasOwn(wanted, name));
-    return { parameters, without, ...(isRetry ? { scheduledAt: instant(at), again: job.role === "run" } : { update: true }) };
+    return { parameters, without, scheduledAt: instant(at) };
   }
   retryDialog(job, { title: isRetry ? "Edit and retry" : "Edit parameters", verb: isRetry ? "Retry" : "Save", read, fields: [
     job.role === "run" && isRetry && h("p.warn", "The workflow starts from the beginning, and repeats the steps that succeeded."),
@@ -62,7 +62,7 @@ function reschedule(job) {
   function read() {
     const scheduledAt = instant(at);
     if (!scheduledAt) throw Object.assign(new Error("Enter a date and a time."), { input: at });
-    return { scheduledAt, update: true };
+    return { scheduledAt };
   }
   retryDialog(job, { title: "Reschedule", verb: "Reschedule", read, fields: [h("label.field", h("span", `Not before (${TIME_LABEL})`), at)] });
 }

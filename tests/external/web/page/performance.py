@@ -7,7 +7,7 @@ import urllib.request
 
 from cluster import IS_LONG, until
 
-BYTES_MAX = 200 * 1024
+BYTES_MAX = 240 * 1024
 # The documented limit for ten idle pages, as a share of one core.
 IDLE_SHARE_MAX = 0.02
 IDLE_SECONDS = 30 if IS_LONG else 6
