@@ -49,7 +49,7 @@ function draw() {
   fill(title, h("h1", "Cluster"), h("span.faint", cluster.leaderID ? ["led by ", h("code", cluster.leaderID), `, term ${cluster.term}`] : h("b.warn", "no leader")),
     h("div.buttons", may("InviteReplica") && act("Invite a replica", {}, invite)));
   const wrong = [...cluster.warnings, ...(cluster.clusterWarnings ?? [])];
-  fill(warnings, !me.role ? h("p.faint", "Warnings and activity graphs cover all teams, so they need a role in the whole cluster.") : wrong.length === 0 ? h("p.pill.good", "This replica reports no problems.") : h("ul.card", wrong.map((it) => h("li.warn", it))));
+  fill(warnings, !me.role ? h("p.faint", "Warnings and activity graphs cover all teams, so they need a role in the whole cluster.") : wrong.length === 0 ? h("p.pill.good", "This replica reports no problems.") : h("ul.card", wrong.map((it) => h("li.warn", plain(it)))));
   fill(members, cluster.members.map((member) => row(cluster, member, health[member.id])));
   lookUpNames(cluster.members.map((it) => it.id)).then((found) => {
     if ([...found].every(([id, name]) => (names.get(id) ?? id) === name)) return;

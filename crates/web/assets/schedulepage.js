@@ -68,6 +68,8 @@ async function find() {
 async function load() {
   const cron = await find();
   if (!cron) return;
+  // The schedule was deleted, and exists again.
+  if (!title.isConnected) return location.reload();
   document.title = visible(`${called(cron)} · schedules · stint`);
   const own = { action, cron: cron.id, limit: JOBS_MAX };
   const [ahead, { history }, { jobs }, unresolved] = await Promise.all([get("/schedules/next", { action, name: cron.name, n: NEXT_SHOWN }),
