@@ -1,14 +1,17 @@
 """Calls every method on a real cluster, once with a lost answer and once with a duplicated one.
 
-    repeats.py STINT NAME=COMMAND...
+    repeats.py STINT NAME=COMMAND... [--all] [--seed N]
+
+Without --all, it calls a random quarter of the methods.
 
 A client must repeat exactly the calls that the proto declares safe, and send a copy of even fewer. A repeated call must
 succeed, and have no second effect. A driver sends an empty request, so a proxy replaces that with one from `writes.py`,
 and keeps only its idempotency key.
 """
 
+import argparse
+import random
 import shlex
-import sys
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
@@ -138,7 +141,10 @@ def judge(method: Any, call: Call, fault: Fault, outcome: str, has_key: bool) ->
             call.deliver()
     else:
         equal((outcome, call.attempts), ("unknown" if fault == "lost" else "answered", 1))
-    first, *others = call.outcomes
+    # The client can give up while a slow cluster is still handling the delivery.
+    with call.lock:
+        assert call.outcomes, "the cluster has not answered"
+        first, *others = call.outcomes
     for said, state in others:
         equal(state, first[1])
         assert said == first[0] or str(said).partition(":")[0] == REFUSED_WHEN_REPEATED.get(name), "another answer"
@@ -165,16 +171,26 @@ def check_all(client: Client, commands: dict[str, list[str]], methods: list[Any]
 
 
 def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("program")
+    parser.add_argument("drivers", nargs="+")
+    parser.add_argument("--all", action="store_true")
+    parser.add_argument("--seed", type=int, default=1)
+    options = parser.parse_args()
     files = {file for value in vars(v0).values() if (file := getattr(getattr(value, "DESCRIPTOR", None), "file", None))}
     services = [service for file in files if file.package == "stint.v0" for service in file.services_by_name.values()]
     methods = [method for service in services for method in service.methods if not method.server_streaming]
     assert {"BulkJobs", "GetJob", "SetSecret"} <= {method.name for method in methods}
-    commands = {name: shlex.split(command) for name, _, command in (each.partition("=") for each in sys.argv[2:])}
-    cluster = Cluster(sys.argv[1], requires_tokens=True, settings=SETTINGS)
+    if not options.all:
+        methods = random.Random(options.seed).sample(sorted(methods, key=lambda it: it.full_name), len(methods) // 4)
+        print(f"repeats: seed {options.seed}", flush=True)
+    commands = {name: shlex.split(command) for name, _, command in (each.partition("=") for each in options.drivers)}
+    cluster = Cluster(options.program, requires_tokens=True, settings=SETTINGS)
     with cluster, Client(cluster.replicas[0].address, token=cluster.token, timeout=120) as client:
         check_all(client, commands, [method for method in methods if method.name not in CHANGE_THE_CLUSTER])
         for name in CHANGE_THE_CLUSTER:
-            check_all(client, commands, [method for method in methods if method.name == name])
+            if chosen := [method for method in methods if method.name == name]:
+                check_all(client, commands, chosen)
     print(f"repeats passed: {len(methods)} methods")
 
 
