@@ -23,6 +23,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/dynamicpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
 )
 
 func main() {
@@ -161,6 +162,46 @@ func execute(ctx context.Context, client *stint.Client, command, subject string,
 			request.Set(method.Input().Fields().ByName("idempotency_key"), protoreflect.ValueOfString(rest[1]))
 		}
 		return client.Invoke(ctx, path, request, dynamicpb.NewMessage(method.Output()))
+	}
+	return executeOnWork(ctx, client, command, subject, rest)
+}
+
+func executeOnWork(ctx context.Context, client *stint.Client, command, id string, rest []string) error {
+	handle, jobs := app.Application{}.Handle(client, id), stintv0.NewJobsClient(client)
+	switch command {
+	case "ids":
+		job, err := client.Job(ctx, id)
+		return report(err, job.GetId(), job.GetLatestId())
+	case "tries":
+		response, err := jobs.ListJobAttempts(ctx, &stintv0.ListJobAttemptsRequest{Id: id})
+		var statuses []string
+		for _, try := range response.GetTries() {
+			statuses = append(statuses, try.Status)
+		}
+		return report(err, statuses...)
+	case "after":
+		job, err := client.SubmitJob(ctx, &stintv0.SubmitJobRequest{Action: rest[0], After: []string{id}})
+		return report(err, job.GetId())
+	case "correct":
+		job, err := client.Correct(ctx, id, map[string]string{rest[0]: rest[1]})
+		return report(err, job.GetId())
+	case "retry-at", "update":
+		at := timestamppb.New(must(time.Parse(time.RFC3339, rest[0])))
+		job, err := jobs.RetryJob(ctx, &stintv0.RetryJobRequest{Id: id, ScheduledAt: at, Update: command == "update"})
+		return report(err, job.GetId())
+	case "handle-status":
+		status, err := handle.Status(ctx)
+		return report(err, status)
+	case "handle-progress":
+		progress, err := handle.Progress(ctx)
+		if progress == nil {
+			return err
+		}
+		return report(err, progress.Message)
+	case "handle-cancel":
+		return handle.Cancel(ctx)
+	case "handle-update":
+		return handle.Update(ctx, app.Update{ScheduledAt: must(time.Parse(time.RFC3339, rest[0]))})
 	}
 	return fmt.Errorf("unknown command %s", command)
 }

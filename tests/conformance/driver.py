@@ -2,9 +2,16 @@
 
 import sys
 from collections.abc import Iterable
+from datetime import datetime
 from itertools import chain, takewhile
 
-from stint import Client, errors, rpc
+import stint
+from stint import Client, errors, rpc, v0
+
+
+@stint.job(name="work")
+def work() -> None:
+    """Gives the driver handles for the jobs of `work.py`."""
 
 
 def run(client: Client, words: list[str]) -> Iterable[str]:
@@ -53,7 +60,41 @@ def run(client: Client, words: list[str]) -> Iterable[str]:
             method = getattr(getattr(rpc, service), name)
             client.call(method, method.request(idempotency_key=key[0]) if key else method.request())
             return []
-    raise ValueError(f"unknown command {words}")
+    return run_on_work(client, words)
+
+
+def run_on_work(client: Client, words: list[str]) -> Iterable[str]:
+    handle = work.options(client).handle(words[1])
+    match words:
+        case ["ids", id]:
+            found = client.job(id)
+            return [found.id, found.latest_id]
+        case ["tries", id]:
+            tries = client.call(rpc.Jobs.ListJobAttempts, v0.ListJobAttemptsRequest(id=id)).tries
+            return [each.status for each in tries]
+        case ["result", id]:
+            return [client.result(id).decode()]
+        case ["after", id, action]:
+            return [client.submit(action, after=[id]).id]
+        case ["correct", id, name, value]:
+            client.retry(id, parameters={name: value})
+        case ["retry-at", id, time]:
+            client.retry(id, scheduled_at=datetime.fromisoformat(time))
+        case ["update", id, time]:
+            request = v0.RetryJobRequest(id=id, update=True)
+            request.scheduled_at.FromJsonString(time)
+            client.call(rpc.Jobs.RetryJob, request)
+        case ["handle-status", _]:
+            return [handle.status()]
+        case ["handle-progress", _]:
+            return [report.message] if (report := handle.progress()) else []
+        case ["handle-cancel", _]:
+            handle.cancel()
+        case ["handle-update", _, time]:
+            handle.update(scheduled_at=datetime.fromisoformat(time))
+        case _:
+            raise ValueError(f"unknown command {words}")
+    return []
 
 
 with Client(timeout=int(sys.argv[1])) as client:
@@ -68,3 +109,5 @@ with Client(timeout=int(sys.argv[1])) as client:
             print("error unreachable", error, flush=True)
         except errors.OutcomeUnknown as error:
             print("error unknown", error, flush=True)
+        except errors.JobFailed as error:
+            print("error failed", str(error).partition("\n")[0], flush=True)

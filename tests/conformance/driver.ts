@@ -5,7 +5,7 @@ import { writeFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { runInNewContext } from "node:vm";
-import { Client, JobFailedError, OutcomeUnknownError, RefusedError, UnreachableError } from "@stint/client";
+import { Client, defineJob, JobFailedError, OutcomeUnknownError, RefusedError, UnreachableError } from "@stint/client";
 import { NoRetry, RetryAfter, type Run, type ServedRun, Snooze, serve } from "@stint/client/job";
 import * as v0 from "@stint/client/v0";
 import { Crons, Events } from "@stint/client/v0";
@@ -74,6 +74,43 @@ async function* execute(client: Client, [command, subject = "", ...rest]: string
       await client.call(method, rest[1] ? { idempotencyKey: rest[1] } : {});
       return;
     }
+    default:
+      return yield* executeOnWork(client, command, subject, rest);
+  }
+}
+
+async function* executeOnWork(
+  client: Client,
+  command: string | undefined,
+  id: string,
+  [argument = "", value = ""]: string[],
+): AsyncGenerator<string> {
+  const handle = defineJob("work").job(client, id);
+  switch (command) {
+    case "ids": {
+      const job = await client.job(id);
+      return yield* [job.id, job.latestId];
+    }
+    case "tries":
+      return yield* (await client.call(v0.Jobs.method.listJobAttempts, { id })).tries.map(({ status }) => status);
+    case "after":
+      return yield (await client.submit(argument, {}, { after: [id] })).id;
+    case "correct":
+      return yield (await client.retry(id, { parameters: { [argument]: value } })).id;
+    case "retry-at":
+      return yield (await client.retry(id, { scheduledAt: new Date(argument) })).id;
+    case "update":
+      return yield (await client.retry(id, { scheduledAt: new Date(argument), update: true })).id;
+    case "handle-status":
+      return yield await handle.status();
+    case "handle-progress": {
+      const report = await handle.progress();
+      return yield* report ? [report.message] : [];
+    }
+    case "handle-cancel":
+      return await handle.cancel();
+    case "handle-update":
+      return await handle.update({ scheduledAt: new Date(argument) });
     default:
       throw new Error(`unknown command ${command}`);
   }

@@ -19,9 +19,23 @@ the API's, or else `unreachable`, `unknown` or `failed`.
     run-cron ACTION                    the id
     raw SERVICE METHOD [KEY]           nothing; it sends a request with at most that idempotency key
 
-The TypeScript and Go drivers also have `result ID`. They and the Python driver have `delete ID`, `dismiss ID`,
-`retry ID` and `again ID`. With the argument `job`, the first two and the Rust driver are a job's
-process. The first two also take `job-without-hooks`. The Go driver's commands `test-values ACTION` and
+The Python, TypeScript and Go drivers also have the operations of `work.py`. TIME is in RFC 3339.
+
+    result ID                          the result
+    ids ID                             the job's id and `latestID`
+    tries ID                           the status of each try
+    after ID ACTION                    the id of a dependant
+    delete ID, dismiss ID              nothing
+    retry ID, again ID                 the id
+    correct ID NAME VALUE              anything
+    retry-at ID TIME, update ID TIME   anything
+    handle-status ID                   the status
+    handle-progress ID                 the message of the last report, if any
+    handle-cancel ID                   nothing
+    handle-update ID TIME              nothing
+
+With the argument `job`, the TypeScript, Go and Rust drivers are a job's process.
+The first two also take `job-without-hooks`. The Go driver's commands `test-values ACTION` and
 `test-application -` make their own assertions.
 """
 

@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
 """Calls each operation with each id of a piece of work, in each state, and compares the outcome with a model.
 
-    tests/external/clients/work.py target/debug/stint [--all] [--seed N] [--drivers NAME=COMMAND...]
+    tests/external/clients/work.py STINT [--all] [--seed N] [--only OPERATION...] [--drivers NAME=COMMAND...]
 
-The interfaces are HTTP and the command line, which uses the Rust client and gRPC. Without --all, each operation gets
-one random id and interface in each state. `--drivers` tests other clients instead, through their drivers in
-tests/conformance.
+The interfaces are HTTP, `stint top`, and the command line, which uses the Rust client and gRPC. Without --all, each
+operation gets one random id and interface in each state. `--drivers` tests other clients and their handles instead,
+through their drivers in tests/conformance, by default in half as many cases.
 
 Needs python3.
 """
@@ -13,20 +13,17 @@ Needs python3.
 import argparse
 import copy
 import itertools
-import json
 import random
-import shlex
-import subprocess
 import sys
-import urllib.error
-from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "support"))
-from harness import ENVIRONMENT, HTTP, Cluster, wait_until
+from harness import Cluster, wait_until
+from work_interfaces import LATER, NOT_OFFERED, TIMEOUT_SECONDS, Interface, client, command_line, http, offers, top
 
 # The model. Every piece of work has three tries, and a state is that of the last. No outcome depends on the id.
 UNFINISHED = ["waiting", "running"]
@@ -38,11 +35,15 @@ STATUS = {"failed": "error", "dismissed": "error", "canceled": "cancel"}
 def model(operation: str, state: str) -> tuple[object, str, int]:
     """Returns the answer, and the state and number of tries afterwards. For a wait, the test lets the work end."""
     final = "done" if state in UNFINISHED else state
-    match operation, state:
+    match operation.removeprefix("handle "), state:
         case "get", _:
             return ("latest", 3), state, 3
         case "tries", _:
             return [*["deleted" if state == "deleted" else "error"] * 2, STATUS.get(state, state)], state, 3
+        case "status", _:
+            return STATUS.get(state, state), state, 3
+        case "progress", _:
+            return None if state in ("waiting", "canceled", "deleted") else "report 3", state, 3
         case "wait", _:
             return STATUS.get(final, final), final, 3
         case "result", _:
@@ -59,7 +60,7 @@ def model(operation: str, state: str) -> tuple[object, str, int]:
             return "ran last", "done", 4 if state in UNDONE else 3
         case "dismiss", _ if state in UNDONE:
             return "ok", "dismissed", 3
-        case "retry", _ if state in [*UNDONE, "waiting"]:
+        case "retry" | "correct", _ if state in [*UNDONE, "waiting"]:
             return "ok", "done", 4 if state in UNDONE else 3
         case "retry at", _ if state in [*UNDONE, "waiting"]:
             return "ok", "moved", 4 if state in UNDONE else 3
@@ -72,16 +73,14 @@ def model(operation: str, state: str) -> tuple[object, str, int]:
 
 
 READS = ["get", "tries", "wait", "result", "follow"]
-OPERATIONS = [*READS, "delete", "cancel", "after", "dismiss", "retry", "retry at"]
-HTTP_OPERATIONS = ["update", "again"]
-CLIENT_OPERATIONS = ["wait", "result", "follow", "delete", "cancel", "dismiss", "retry", "again"]
-LATER = "2100-01-01T00:00:00Z"
-TIMEOUT_SECONDS = 30
+OPERATIONS = [*READS, "delete", "cancel", "after", "dismiss", "retry", "retry at", "correct", "again", "update"]
+HANDLE_OPERATIONS = ["handle status", "handle progress", "handle cancel", "handle update"]
 JOBS_FILE = """
 [actions.work]
 retries = 2
 backoff = "1h"
 shell = '''
+echo "::stint-progress - report $STINT_ATTEMPT"
 echo "try $STINT_ATTEMPT"
 [ -e "$STINT_PARAM_GATE" ] || case $STINT_ATTEMPT:$STINT_PARAM_STATE in
   2:waiting | 2:canceled | 2:deleted | 3:failed | 3:dismissed) exit 1 ;;
@@ -134,6 +133,7 @@ class Work:
         last = work.tries()[-1]["id"]
         if state == "running":
             wait_until("its output", lambda: cluster.call(f"/jobs/{last}/logs"))
+            wait_until("its progress", lambda: cluster.call(f"/jobs/{last}").get("progress"))
         elif state == "deleted":
             for job in reversed(work.tries()):
                 cluster.call(f"/jobs/{job['id']}", method="DELETE")
@@ -178,83 +178,10 @@ class Work:
             self.cluster.call(f"/jobs/{last['id']}/retry", method="POST")
 
 
-def lines_of(url: str) -> list[str]:
-    with HTTP.open(url, timeout=TIMEOUT_SECONDS) as reply:
-        return [json.loads(line)["data"] for line in reply if line.strip()]
-
-
-def http(cluster: Cluster, operation: str, id: str) -> Any:
-    path, waited = f"/jobs/{id}", f"/jobs/{id}?followRetries=true&wait={TIMEOUT_SECONDS}s"
-    calls: dict[str, Callable[[], object]] = {
-        "get": lambda: cluster.call(path),
-        "tries": lambda: [it["status"] for it in cluster.call(f"{path}/attempts").get("tries", [])],
-        "wait": lambda: cluster.call(waited)["status"],
-        "result": lambda: cluster.call(waited).get("result"),
-        "follow": lambda: lines_of(f"{cluster.replicas[0].url}/api/v0{path}/logs?stream=true&followRetries=true"),
-        "after": lambda: cluster.call("/jobs", {"action": "noop", "after": [id]})["id"],
-    }
-    try:
-        if operation in calls:
-            return calls[operation]()
-        routes = {"delete": "", "retry at": "/retry", "update": "/retry?update=true", "again": "/retry?again=true"}
-        route = routes.get(operation, f"/{operation}")
-        body = {"scheduledAt": LATER} if operation in ("retry at", "update") else None
-        cluster.call(path + route, body, method="POST" if route else "DELETE")
-    except urllib.error.HTTPError as error:
-        return {404: "missing", 409: "conflict"}.get(error.code, error.code)
-    return "ok"
-
-
-def command_line(cluster: Cluster, operation: str, id: str) -> Any:
-    arguments = {
-        "tries": ["attempts", id],
-        "result": ["result", id, "--wait"],
-        "follow": ["logs", id, "--follow"],
-        "after": ["submit", "noop", "--after", id],
-        "retry at": ["retry", id, "--at", LATER],
-    }.get(operation, [operation, id])
-    command = cluster.command("--output=json", f"--timeout={TIMEOUT_SECONDS}s", "job", *arguments)
-    done = subprocess.run(command, capture_output=True, text=True, env=ENVIRONMENT, check=False)
-    if done.returncode != 0 and operation not in ("wait", "result"):
-        is_conflict = "nothing was changed" in done.stderr or "has already finished" in done.stderr
-        return "missing" if "no such job" in done.stderr else "conflict" if is_conflict else done.stderr
-    if operation == "follow":
-        return [json.loads(line)["data"] for line in done.stdout.splitlines()]
-    answer = json.loads(done.stdout or "{}")
-    if operation in ("wait", "result"):
-        assert (done.returncode == 0) == (answer["status"] == "done"), f"exit code {done.returncode} for {answer}"
-    tries = [it["status"] for it in answer.get("tries", [])]
-    answers = {"get": answer, "tries": tries, "after": answer.get("id")}
-    return (answers | {"wait": answer.get("status"), "result": answer.get("result")}).get(operation, "ok")
-
-
-Interface = Callable[[Cluster, str, str], Any]
-
-
-def client(driver: str) -> Interface:
-    """Returns the interface of a driver, which is given as NAME=COMMAND."""
-    name, _, command = driver.partition("=")
-
-    def call(cluster: Cluster, operation: str, id: str) -> Any:
-        line = {"result": "wait", "follow": "logs"}.get(operation, operation) + f" {id}\n"
-        variables = {**ENVIRONMENT, "STINT_ADDRESS": cluster.replicas[0].url}
-        arguments = [*shlex.split(command), str(TIMEOUT_SECONDS)]
-        done = subprocess.run(arguments, input=line, capture_output=True, text=True, env=variables, check=False)
-        assert done.returncode == 0, done.stderr
-        *items, outcome = [it.removeprefix("- ") for it in done.stdout.splitlines()]
-        if outcome != "ok":
-            return {"NO_SUCH_JOB": "missing", "CONFLICT": "conflict"}.get(outcome.split()[1], outcome)
-        status, _, result = "".join(items).partition(" ")
-        return {"wait": status, "result": result or None, "follow": items}.get(operation, "ok")
-
-    call.__name__ = name
-    return call
-
-
 def perform(work: Work, state: str, operation: str, position: int, interface: Interface) -> object:
     """Returns the answer to an operation, in the terms of the model."""
     ids = [it["id"] for it in work.tries()]
-    if operation in ("retry", "again") and state != "running":
+    if operation in ("retry", "correct", "again") and state != "running":
         work.gate.touch()
     with ThreadPoolExecutor(1) as pool:
         call = pool.submit(interface, work.cluster, operation, ids[position])
@@ -264,6 +191,9 @@ def perform(work: Work, state: str, operation: str, position: int, interface: In
     if operation == "get":
         assert answer["id"] == ids[position], "a plain read returns the try that it names"
         return "latest", ids.index(answer.get("latestID") or answer["id"]) + 1
+    if operation == "correct" and answer == "ok":
+        corrected = [it["parameters"].get("address") for it in work.tries()]
+        assert corrected == [*[None] * (len(corrected) - 1), "new"], f"the tries have the addresses {corrected}"
     if operation == "follow":
         lines = [line for line in answer if line.startswith("try ")]
         assert lines == [f"try {number}" for number in range(position + 1, position + 1 + len(lines))], lines
@@ -280,12 +210,13 @@ def perform(work: Work, state: str, operation: str, position: int, interface: In
 
 def check(cluster: Cluster, number: int, state: str, operation: str, position: int, interface: Interface) -> str:
     """Runs one case, and returns how it differs from the model."""
-    work = Work.create(cluster, state, cluster.directory / f"gate-{number}")
-    expected, *after = model(operation, state)
+    work = Work.create(cluster, state, cluster.directory / f"gate-{number:04}")
+    expected, final, tries = model(operation, state)
     try:
         answer = perform(work, state, operation, position, interface)
-        assert answer == expected, f"got {answer!r}, expected {expected!r}"
-        work.reach(str(after[0]), int(after[1]))
+        is_rightly_hidden = answer == NOT_OFFERED and (final, tries) == (state, 3)
+        assert answer == expected or is_rightly_hidden, f"got {answer!r}, expected {expected!r}"
+        work.reach(final, tries)
     except (AssertionError, RuntimeError, OSError) as error:
         return f"{operation} by try {position + 1} of {state} work, {interface.__name__}: {error}"
     finally:
@@ -401,24 +332,28 @@ def main() -> None:
     parser.add_argument("program")
     parser.add_argument("--all", action="store_true")
     parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--drivers", nargs="+", type=client)
+    parser.add_argument("--only", nargs="+", choices=[*OPERATIONS, *HANDLE_OPERATIONS])
+    parser.add_argument("--drivers", nargs="+", default=[])
     options = parser.parse_args()
     chance = random.Random(options.seed)
     cases: list[tuple[str, str, int, Interface]] = []
-    operations = CLIENT_OPERATIONS if options.drivers else [*OPERATIONS, *HTTP_OPERATIONS]
+    drivers = ExitStack()
+    interfaces = [client(driver, drivers) for driver in options.drivers] or [http, command_line, top]
+    operations = options.only or [*OPERATIONS, *(HANDLE_OPERATIONS if options.drivers else [])]
     for state, operation in itertools.product(STATES, operations):
-        interfaces: list[Interface] = options.drivers or ([http, command_line] if operation in OPERATIONS else [http])
-        ways = list(itertools.product(range(3), interfaces))
+        ways = list(itertools.product(range(3), (it for it in interfaces if offers(it, operation, state))))
         cases += [(state, operation, *way) for way in (ways if options.all else [chance.choice(ways)])]
+    if options.drivers and not options.all:
+        cases = chance.sample(cases, len(cases) // 2)
     with Cluster(str(Path(options.program).resolve()), size=1, settings=["worker.require_isolation=false"]) as cluster:
         cluster.apply(JOBS_FILE)
-        with ThreadPoolExecutor(8) as pool:
+        with drivers, ThreadPoolExecutor(8) as pool:
             outcomes = pool.map(lambda numbered: check(cluster, numbered[0], *numbered[1]), enumerate(cases))
             failures = [outcome for outcome in outcomes if outcome]
         print(*failures, f"seed {options.seed}: {len(failures)} of {len(cases)} cases differ from the model", sep="\n")
         if failures:
             sys.exit(1)
-        if options.drivers:
+        if options.drivers or options.only:
             return
         dependants_return_in_order(cluster)
         a_unique_key_starts_a_delayed_workflow(cluster)
