@@ -297,16 +297,8 @@ impl Host {
     /// Submits a job, which no worker runs. If it is accepted, the replica must have all earlier ones.
     async fn submit(&self, replica: &Replica) {
         self.ledger.borrow_mut().submitted += 1;
-        let id = JobId::from_bytes(self.ledger.borrow().submitted.to_be_bytes());
-        let earlier = self.ledger.borrow().accepted.clone();
-        let spec = JobSpec {
-            action: "noop".into(),
-            parameters: None,
-            capacity_map: None,
-            deadline: None,
-            stop_timeout: None,
-        };
-        let job = NewJob::new(id, replica.with_state(State::sequence), spec);
+        let job = noop(self.ledger.borrow().submitted, replica);
+        let (id, earlier) = (job.id, self.ledger.borrow().accepted.clone());
         let Ok(Ok(_)) = replica.propose(Command::Submit(job)).await else { return };
         let mut ledger = self.ledger.borrow_mut();
         assert_eq!(
@@ -331,10 +323,25 @@ impl Host {
     }
 }
 
+pub(crate) fn job_id(number: u128) -> JobId {
+    JobId::from_bytes(number.to_be_bytes())
+}
+
+pub(crate) fn noop(number: u128, replica: &Replica) -> NewJob {
+    let spec = JobSpec {
+        action: "noop".into(),
+        parameters: None,
+        capacity_map: None,
+        deadline: None,
+        stop_timeout: None,
+    };
+    NewJob::new(job_id(number), replica.with_state(State::sequence), spec)
+}
+
 fn addresses(size: usize) -> BTreeSet<String> {
     NAMES.into_iter().take(size).map(|name| member(name).peer_address).collect()
 }
 
-fn secret() -> SharedSecret {
+pub(crate) fn secret() -> SharedSecret {
     SharedSecret::parse(&"made-up-".repeat(4)).expect("the secret is long enough")
 }

@@ -3,7 +3,8 @@
 //! `STINT_SIM_SEED=7 simulate` checks the guarantees for seed 7. `--trace` also prints every event, `--quiet`
 //! disables fault injection, and `--kinds` only lists the kinds of faults. `STINT_SIM_LOG` is a filter for
 //! the replicas' logs, and `STINT_SIM_DIR` is the directory for their disks. `--elections` runs scripted faults
-//! instead of random ones, `--partitions` blocks links, and `--formation` runs replicas with a list of peers.
+//! instead of random ones, `--partitions` blocks links, `--formation` runs replicas with a list of peers, and
+//! `--takeover` adds a standby, repairs and restores.
 //!
 //! `--loop` spins forever and `--wait` blocks forever, to test how stuck seeds are reported.
 //! `STINT_SIM_CPU_SECONDS` overrides the CPU time limit.
@@ -28,6 +29,7 @@ mod operator;
 mod remote_worker;
 mod replica;
 mod scenario;
+mod takeover;
 mod trace;
 mod waits;
 
@@ -78,6 +80,10 @@ fn main() -> ExitCode {
     }
     if has_flag("--formation") {
         formation::run(seed);
+        return ExitCode::SUCCESS;
+    }
+    if has_flag("--takeover") {
+        takeover::run(seed);
         return ExitCode::SUCCESS;
     }
     let plan = scenario::Plan {

@@ -163,6 +163,14 @@ fn peers_form_one_cluster_that_keeps_its_jobs() {
 }
 
 #[test]
+fn takeovers_harm_no_working_cluster() {
+    for seed in chosen_seeds(1) {
+        let SeedResult { passed, output } = simulate(seed, &["--takeover"]);
+        assert!(passed, "STINT_SIM_SEED={seed}: {}", String::from_utf8_lossy(&output));
+    }
+}
+
+#[test]
 fn promises_hold_in_reproducible_simulations() {
     let mut seeds: VecDeque<u64> = chosen_seeds(SEEDS).collect();
     let (count, repeated_seed) = (seeds.len(), seeds.front().copied().expect("a seed"));
