@@ -16,6 +16,7 @@ mod restore;
 mod scheduled_backup;
 pub(crate) mod site;
 mod standbys;
+mod takeover;
 mod worker_secret;
 
 use std::fs;

@@ -37,13 +37,16 @@ def lose_site(company: Company) -> None:
             transfers += order(company, client, "transfer", 20)
             statements = order(company, client, "statement", 10)
             wait_until("the standby to have the last job", lambda: standby.call(f"/jobs/{statements[-1].job}"))
+            repair = [company.cluster.program, "repair", f"--config={standby.config}"]
+            rehearsal = run([*repair, "--rehearse"])
+            if f"statement: {len(statements)}" not in rehearsal and "other action" not in rehearsal:
+                company.report("ledger", f"the rehearsal does not hold the statements: {rehearsal}")
             # The standby stops first, so it does not learn that the remaining transfers have run.
             standby.kill()
             cli(company, voter, "queue", "resume", "transfer")
             wait_for_work(company, transfers)
             voter.kill()
 
-            repair = [company.cluster.program, "repair", f"--config={standby.config}"]
             last_entry = re.findall(r"its last entry is (\d+)", run([*repair, "--look"]))[0]
             run([*repair, f"--confirm={last_entry}"])
             start(company, standby)
@@ -104,8 +107,10 @@ def start_site(company: Company, voter: Replica, standby: Replica) -> Path:
             "actions": dict.fromkeys(ACTIONS, action),
         }
         replica.config.write_text(tomli_w.dumps(config))
+    # The empty voter restores nothing until its standby has answered.
+    standby.start()
     start(company, voter)
-    start(company, standby)
+    wait_for_start(company, standby)
     # A snapshot has no output, so a new standby is complete only when it has fetched that too.
     company.wait("ledger", lambda: [] if "fetched all job output" in standby.log.read_text() else [standby.tail()])
     members = standby.call("/meta/cluster_status")["members"]
@@ -114,7 +119,12 @@ def start_site(company: Company, voter: Replica, standby: Replica) -> Path:
 
 
 def start(company: Company, replica: Replica) -> None:
-    """Starts a replica, and waits until it answers a read over TLS."""
+    replica.start()
+    wait_for_start(company, replica)
+
+
+def wait_for_start(company: Company, replica: Replica) -> None:
+    """Waits until a replica answers a read over TLS."""
 
     def answers() -> object:
         if not replica.is_running:
@@ -124,7 +134,6 @@ def start(company: Company, replica: Replica) -> None:
         return replica.call("/workers")
 
     replica.url = f"https://{replica.address}"
-    replica.start()
     wait_until(f"the replica at {replica.address}", answers, seconds=10 * company.plan.timeout, pause=0.2)
 
 

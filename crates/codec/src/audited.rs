@@ -199,6 +199,10 @@ pub(crate) fn subject(command: &Command) -> (&'static str, String) {
                 ("RevokeInvitation", TokenId::of(*hash).to_string())
             }
             MembersChange::RotateAuthority => ("RotateAuthority", String::new()),
+            MembersChange::Assign { replica, role } => {
+                ("AssignRole", format!("{replica} {role:?}").to_lowercase())
+            }
+            MembersChange::Forget { replica } => ("ForgetReplica", replica.to_string()),
         },
     }
 }

@@ -151,6 +151,7 @@ tagged! {
         146 => ReplicaRemoved(worker),
         225 => TooOld { replica: worker, newest_level: a, level: b },
         226 => JoinInProgress { replica: worker, newest_level: a },
+        227 => Standby(worker),
     }
 }
 

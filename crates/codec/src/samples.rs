@@ -207,6 +207,8 @@ fn members_change_name(change: &MembersChange) -> &'static str {
         MembersChange::Lead { .. } => "members_lead",
         MembersChange::RevokeInvitation { .. } => "members_revoke_invitation",
         MembersChange::RotateAuthority => "members_rotate_authority",
+        MembersChange::Assign { .. } => "members_assign",
+        MembersChange::Forget { .. } => "members_forget",
     }
 }
 

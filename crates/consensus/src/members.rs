@@ -15,6 +15,7 @@ mod links;
 pub(crate) mod monitor;
 pub(crate) mod poll;
 mod promotion;
+pub(crate) mod reconcile;
 pub(crate) mod rollback;
 pub(crate) mod secret_keys;
 pub(crate) mod status;

@@ -56,8 +56,8 @@ pub(crate) struct Peers {
     clients: Mutex<BTreeMap<(u64, String, Lane), Client>>,
     ping_timeout: Duration,
     pub(crate) routes: Arc<Routes>,
-    /// The peer addresses of the members that are never promoted.
-    pub(crate) standbys: Mutex<std::collections::BTreeSet<String>>,
+    /// This host's `cluster.standbys`, which decides only about members that have no recorded role.
+    pub(crate) listed_standbys: Mutex<std::collections::BTreeSet<String>>,
     pub(crate) failures: FailureLog,
     pub(crate) notices: Arc<Notices>,
     /// Outgoing snapshot transfers, including interrupted ones.
@@ -82,7 +82,7 @@ impl Peers {
             clients: Mutex::default(),
             ping_timeout: PING_INTERVAL,
             routes: Arc::default(),
-            standbys: Mutex::default(),
+            listed_standbys: Mutex::default(),
             failures: FailureLog::default(),
             notices: Arc::default(),
             outgoing: Arc::new(Outgoing::new(snapshot_bytes_per_second)),

@@ -268,13 +268,13 @@ impl Replica {
         })
     }
 
-    /// Admits and removes replicas according to `list`, for as long as the future is polled.
+    /// Admits replicas and records their roles according to `list`, for as long as the future is polled.
     pub fn follow_peers(
         &self,
         list: PeerList,
         initial_members: BTreeMap<WorkerId, Member>,
     ) -> LocalBoxFuture<'_, std::convert::Infallible> {
-        crate::formation::reconcile::run(&self.0.group, list, initial_members)
+        crate::formation::lists::run(&self.0.group, list, initial_members)
     }
 
     /// Transfers leadership to a replica on behalf of a client.
@@ -458,12 +458,13 @@ fn spawn(
     running.spawn(Arc::clone(&group.requests).answer_barriers(read_queues.barriers));
     running.spawn(Arc::clone(&group.requests).answer_job_lookups(read_queues.job_lookups));
     let tasks: [BoxFuture<'static, ()>; _] = [
-        Box::pin(members::changes::run(Arc::clone(group))),
+        Box::pin(members::reconcile::run(Arc::clone(group))),
         Box::pin(members::addresses::run(Arc::clone(group))),
         Box::pin(members::authority::run(Arc::clone(&group.requests))),
         Box::pin(members::certificates::run(Arc::clone(group))),
         Box::pin(members::secret_keys::run(Arc::clone(&group.requests))),
         Box::pin(members::monitor::poll_peers(Arc::clone(group))),
+        Box::pin(members::monitor::poll_standbys(Arc::clone(group))),
         Box::pin(members::monitor::refresh_condition(Arc::clone(group))),
         Box::pin(members::level::run(Arc::clone(group))),
         Box::pin(members::early_election::run(Arc::clone(group))),

@@ -272,7 +272,7 @@ pub enum Command {
     /// Recover from the permanent loss of a majority by making one surviving replica the only member.
     ///
     /// Shows what the replica has and what may be lost, then asks for confirmation. The replica must be
-    /// stopped. A copy of its data directory is kept.
+    /// stopped, and no majority of its cluster may answer. A copy of its data directory is kept.
     Repair(recovery::Repair),
     /// Benchmark a running cluster. This creates many jobs.
     ///

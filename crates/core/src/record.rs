@@ -134,7 +134,7 @@ pub use labels::{Labels, check_labels};
 pub use level::{Feature, Level};
 pub use lines::{Line, LineBatch, NewLines, OutputChunk, Stream};
 pub use maintenance::{Hold, Maintenance, NewMaintenance};
-pub use members::{Invitation, Joiner, MembersChange, MembersRefusal};
+pub use members::{Invitation, Joiner, MemberRole, MembersChange, MembersRefusal};
 pub use name::{ActionName, ScheduleName, SetName, TeamName};
 pub use notification::{Notification, Storm};
 pub use options::JobOptions;

@@ -419,6 +419,7 @@ impl ApiError {
             | MembersRefusal::DuplicateInvitation
             | MembersRefusal::ReplicaRemoved(_)
             | MembersRefusal::TooOld { .. }
+            | MembersRefusal::Standby(_)
             | MembersRefusal::JoinInProgress { .. } => Self::Conflict(message),
         }
     }

@@ -19,7 +19,7 @@ use stint_gateway::{Gateway, ProcessInfo};
 use stint_program::shutdown::StopRequests;
 use stint_storage::Store;
 use stint_trace::Traces;
-use stint_worker::Worker;
+use stint_worker::{Reloader, Worker};
 use tokio::time::timeout;
 
 use self::peers::Peering;
@@ -132,10 +132,10 @@ fn serve(
         };
         let upgrades = UpgradeListener::listen(pinned);
         supervisor::ready();
-        let worker = components.worker.as_ref().map(Worker::reloader);
+        let worker = components.worker_config.clone();
+        let sender = worker.as_ref().map(Reloader::direct_sender);
         let process = ProcessKind::Replica(components.replica.clone(), process_info);
         let reload = Reload { layers, restart_only, worker, process };
-        let sender = components.worker.as_ref().map(Worker::direct_sender);
         let alerts = cluster_alerts::run(components.replica.clone(), sender, components.data_dir.clone());
         let (replica, watched) = (components.replica.clone(), components.replica.clone());
         tokio::select! {
@@ -179,6 +179,8 @@ struct Components {
     replica: Replica,
     gateway: Gateway,
     worker: Option<Worker>,
+    /// A standby starts no worker, but sends alerts by the worker's configuration.
+    worker_config: Option<Reloader>,
     traces: Traces,
     /// The hash of the first admin token, if this replica has it.
     first_token: Option<TokenHash>,
@@ -225,7 +227,7 @@ impl Components {
 }
 
 async fn start(
-    config: Config,
+    mut config: Config,
     peering: Option<Peering>,
     certificates: Certificates,
     clients: TcpListener,
@@ -285,12 +287,14 @@ async fn start(
         catch_up(&replica).await?;
     }
     let is_standby = peering.as_ref().is_some_and(|it| it.is_standby(&replica));
-    let worker = config.worker.filter(|_| !is_standby).map(|worker| (dispatcher.link(), worker));
+    let unused = config.worker.take_if(|_| is_standby).map(Reloader::without_worker);
+    let worker = config.worker.map(|worker| (dispatcher.link(), worker));
     let (worker, requester) = InheritedState::start_worker(inherited, worker)?;
     Ok((
         Components {
             replica,
             gateway,
+            worker_config: worker.as_ref().map(Worker::reloader).or(unused),
             worker,
             traces,
             first_token,

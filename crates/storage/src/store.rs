@@ -1,5 +1,6 @@
 //! The data directory. One process opens it at a time, and it is either new or complete, never partial.
 
+mod copy;
 mod format;
 mod rebuild;
 mod reuse;

@@ -161,11 +161,6 @@ impl Worker {
         replied.await.unwrap_or_else(|_| Err(Error::Busy("the worker is stopping".to_owned())))
     }
 
-    /// Returns a handle that sends messages without going through the log.
-    pub fn direct_sender(&self) -> DirectSender {
-        DirectSender(self.config.subscribe())
-    }
-
     /// Returns a handle for reloading the configuration.
     pub fn reloader(&self) -> Reloader {
         Reloader(self.config.clone())
@@ -218,6 +213,16 @@ impl Worker {
 pub struct Reloader(watch::Sender<Config>);
 
 impl Reloader {
+    /// Holds the configuration of a worker that is not started, so that a standby can send messages by its rules.
+    pub fn without_worker(config: Config) -> Self {
+        Self(watch::Sender::new(config))
+    }
+
+    /// Returns a handle that sends messages without going through the log.
+    pub fn direct_sender(&self) -> DirectSender {
+        DirectSender(self.0.subscribe())
+    }
+
     /// Applies `config` under the current lease. New runs use it, and existing runs keep the old one. The
     /// data directory, guardian executable, lease TTL and CA do not change.
     ///

@@ -31,6 +31,22 @@ groups:
           summary: "The cluster has no leader: requests fail and no jobs start"
           action: "A majority of replicas must be up and connected. Run `stint cluster status` against each one, and check their logs for unreachable peers."
 
+      - alert: StintTwoLeaders
+        # The sum also finds two clusters that cannot reach each other. A deposed leader reports 0 within seconds.
+        expr: sum(stint_raft_is_leader{job="stint"}) > 1 or max(stint_second_cluster{job="stint"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Two clusters have a leader: jobs may run twice"
+          action: "Choose one to give up, and save it with `stint backup`. Then stop all its replicas, empty them, and start them: they join the other."
+
+      - alert: StintRestored
+        expr: max(stint_restore_pending{job="stint"}) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "The cluster was restored or repaired, and holds work that may have run"
+          action: "Check `stint job list --held`, cancel the jobs that have run, and then run `stint maintenance end restore`."
+
       - alert: StintLeaderUnsteady
         expr: max(increase(stint_raft_leader_changes_total{job="stint"}[15m])) > 4
         labels: { severity: warning }

@@ -36,7 +36,7 @@ const REFUSED_IN_BOUNDS: &str = "\
 /// The expected refusals, replies, events (+), attempt ends (=) and wait reasons (?).
 const NAMES: &str = "\
     NoSuchInvitation InvitationExpired InvitationTaken InvitationTime DuplicateInvitation \
-    ReplicaRemoved TooOld JoinInProgress NoMoreChildren ExpiresTooEarly NotFinished NoSuchJob \
+    ReplicaRemoved TooOld JoinInProgress Standby NoMoreChildren ExpiresTooEarly NotFinished NoSuchJob \
     NoSuchWorker NoSuchAction BadParameter IdTaken SubmitTooLate OverLimit LeaseTooShort \
     StaleLease StaleEpoch Renewed NotConfirmed LineGap TooManyLines NoSuchCron TicksChanged \
     NoSuchActionConfig NextRunTooEarly NoSuchToken TokenTaken LastAdmin TokenExpiresTooEarly \

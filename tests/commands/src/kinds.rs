@@ -41,7 +41,7 @@ kinds! {
     claim: ClaimScope { Any Exempt }
     disconnect: Disconnect { Reconnect Expire ConfirmOff }
     exit: ExitCause { Own AskedToWait Canceled Deadline Shutdown LeaseLost CouldNotStart NoRetry RetryAfter Snooze BadResult Unstarted }
-    members: MembersChange { Invite Join Remove Lead RevokeInvitation RotateAuthority }
+    members: MembersChange { Invite Join Remove Lead RevokeInvitation RotateAuthority Assign Forget }
     remote_workers: RemoteWorkersChange { Invite Admit Enroll Revoke Readmit }
     report: Report { Start Success Failure }
     result: JobResult { Inline Reference }

@@ -29,6 +29,25 @@ tests:
         exp_alerts: [{ exp_labels: { severity: warning, member: c }, exp_annotations: {
           summary: "The leader cannot reach replica c",
           action: "Start it, or replace or remove it. `stint cluster status` shows its address." } }]
+  - name: a standby takes over while the voters work, and its held work is released
+    interval: 10s
+    input_series:
+      - { series: 'stint_raft_is_leader{job="stint",instance="a"}', values: "1x30" }
+      - { series: 'stint_raft_is_leader{job="stint",instance="far"}', values: "0x5 1x24" }
+      - { series: 'stint_restore_pending{job="stint",instance="far"}', values: "0x5 1x10 0x13" }
+    alert_rule_test:
+      - { eval_time: 90s, alertname: StintTwoLeaders }
+      - eval_time: 2m
+        alertname: StintTwoLeaders
+        exp_alerts: [{ exp_labels: { severity: critical }, exp_annotations: {
+          summary: "Two clusters have a leader: jobs may run twice",
+          action: "Choose one to give up, and save it with `stint backup`. Then stop all its replicas, empty them, and start them: they join the other." } }]
+      - eval_time: 2m
+        alertname: StintRestored
+        exp_alerts: [{ exp_labels: { severity: critical }, exp_annotations: {
+          summary: "The cluster was restored or repaired, and holds work that may have run",
+          action: "Check `stint job list --held`, cancel the jobs that have run, and then run `stint maintenance end restore`." } }]
+      - { eval_time: 4m, alertname: StintRestored }
   - name: no replica can be scraped
     interval: 10s
     input_series:

@@ -67,12 +67,13 @@ fn a_standby_continues_after_the_loss_of_the_site() {
 fn a_standby_that_has_just_joined_keeps_the_secrets() {
     let mut site = Site::on_loopback();
     let listed = format!("standbys = ['{}']\nsecret_file", site.ip(STANDBY));
-    for host in [0, STANDBY] {
-        site.prepare_peer(host, &[0]);
-        site.edit_config(host, "secret_file", &listed);
-    }
+    site.prepare_peer(0, &[0]);
     site.serve(0);
     site.wait_for_peers(1);
+    site.prepare_peer(STANDBY, &[0]);
+    for host in [0, STANDBY] {
+        site.edit_config(host, "secret_file", &listed);
+    }
     site.write(0, "value", "made-up");
     site.admin(&["secret", "set", "db", "--file", &site.path(0, "value")]).succeeds();
     site.apply("[actions.use]\nshell = 'test $DB = made-up'\nenvironment.DB = '{secret:db}'\n");

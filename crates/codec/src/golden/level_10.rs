@@ -1,5 +1,7 @@
 //! The encodings that feature level 10 has added.
 
+use stint_core::{Command, MemberRole, MembersChange, Parts, WorkerId};
+
 use super::{Level, assert_golden, of_level, samples};
 
 #[test]
@@ -13,4 +15,19 @@ fn stored_waits_match_the_golden_file() {
 fn holds_values_and_periods_match_the_golden_file() {
     let encoded = of_level(Level::new(10), samples::work::commands(), &samples::work::parts());
     assert_golden(include_str!("../../tests/golden/work.hex"), &encoded);
+}
+
+#[test]
+fn member_roles_match_the_golden_file() {
+    let [replica, voter, leaving] = [1, 2, 3].map(|id| WorkerId::new(id).expect("an id"));
+    let (role, level) = (MemberRole::Standby, Level::new(10));
+    let changes = [
+        ("assign", MembersChange::Assign { replica, role }),
+        ("forget", MembersChange::Forget { replica }),
+    ];
+    let commands = changes.map(|(name, change)| (name, Command::Members(Box::new(change))));
+    let roles = [(replica, role), (voter, MemberRole::Voter), (leaving, MemberRole::Leaving)];
+    let parts = Parts { member_roles: roles.into(), level, ..Parts::default() };
+    let encoded = of_level(level, commands.into(), &parts);
+    assert_golden(include_str!("../../tests/golden/roles.hex"), &encoded);
 }

@@ -1,6 +1,6 @@
 //! Encodes membership commands and invitations.
 
-use stint_core::{Invitation, Joiner, MembersChange};
+use stint_core::{Invitation, Joiner, MemberRole, MembersChange, WorkerId};
 use stint_proto::log::v1 as pb;
 
 use crate::convert::from_wire;
@@ -11,6 +11,11 @@ record! {
         expires_at: expires_at_ms,
         taken_by: (taken_by, disk, newest_level, taken_at_ms),
     }
+    (WorkerId, MemberRole) => MemberRole (replica, role)
+}
+
+numbered! {
+    MemberRole, "member role" { Voter = 1, Standby = 2, Leaving = 3 }
 }
 
 oneof! {
@@ -21,6 +26,8 @@ oneof! {
         Lead { replica } => Lead,
         RevokeInvitation { hash } => RevokeInvitation,
         RotateAuthority {} => RotateAuthority(Tick),
+        Assign { replica, role } => Assign(MemberRole),
+        Forget { replica } => Forget,
     }
 }
 
@@ -44,7 +51,7 @@ convert! {
 
 #[cfg(test)]
 mod tests {
-    use stint_core::{Level, Timestamp, TokenHash, WorkerId};
+    use stint_core::{Level, Timestamp, TokenHash};
 
     use super::*;
     use crate::round_trip;

@@ -60,5 +60,7 @@ pub(super) fn refusal_number(refused: &MembersRefusal) -> usize {
         MembersRefusal::ReplicaRemoved(_) => 6,
         MembersRefusal::TooOld { .. } => 7,
         MembersRefusal::JoinInProgress { .. } => 8,
+        // The numbers in between belong to other refusals.
+        MembersRefusal::Standby(_) => 44,
     }
 }

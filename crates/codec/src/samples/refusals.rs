@@ -77,7 +77,7 @@ pub(crate) fn refusal_number(refusal: &Refusal) -> usize {
     }
 }
 
-pub(crate) const REFUSALS: usize = 88;
+pub(crate) const REFUSALS: usize = 89;
 
 pub(crate) fn refusals() -> Vec<Refusal> {
     let (job, worker) = (JOB, worker_id());
@@ -149,6 +149,7 @@ pub(crate) fn refusals() -> Vec<Refusal> {
     all.push(Refusal::OverQuota { team: "data".into(), quota: Quota::Jobs, needed: 3, limit: 2 });
     all.push(Refusal::AlreadyHandled(job));
     all.push(Refusal::CredentialRetired);
+    all.push(Refusal::Members(stint_core::MembersRefusal::Standby(worker)));
     all
 }
 

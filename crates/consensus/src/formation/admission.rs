@@ -6,15 +6,15 @@
 use std::collections::BTreeMap;
 
 use sha2::{Digest as _, Sha256};
-use stint_codec::Origin;
 use stint_core::limits::JOIN_DURATION_MAX;
-use stint_core::{Command, MembersChange, TokenHash, WorkerId};
+use stint_core::{Command, MemberRole, MembersChange, TokenHash, WorkerId};
 use stint_proto::peer::v1 as pb;
 use stint_proto::peer::v1::join_response::Result as Joined;
 
 use super::messages::{
-    Admission, Grant, GrantedKey, Phase, Place, Request, Status, Survey, answers,
+    Admission, ClusterSummary, Grant, GrantedKey, Phase, Place, Request, Status, Survey, answers,
 };
+use super::rivals::Callers;
 use super::transport::{Transport, reply};
 use crate::apply::missing_output;
 use crate::config::{InitialMembers, Member};
@@ -22,6 +22,7 @@ use crate::members::group::Group;
 use crate::members::secret_keys;
 use crate::peers::door::RawStream;
 use crate::recovery::join;
+use crate::recovery::repair::Takeover;
 use crate::secret_keys::cipher::Key;
 
 /// The members by ID, each with whether it votes.
@@ -32,17 +33,17 @@ pub(super) struct ListedMember<'a> {
     pub(super) group: &'a Group,
     pub(super) transport: Transport,
     pub(super) initial_members: InitialMembers,
-    /// The last member of another cluster that has called, and when.
-    pub(super) stranger: parking_lot::Mutex<Option<(String, tokio::time::Instant)>>,
+    pub(super) strangers: Callers,
 }
 
 impl ListedMember<'_> {
     pub(super) async fn answer(&self, raw: RawStream) {
         match self.transport.accept(raw).await {
-            Some((stream, Request::Status { caller, member })) => {
-                if let Some((address, _)) = member.filter(|(_, lineage)| *lineage != self.lineage())
+            Some((stream, Request::Status { caller, member, cluster })) => {
+                if let Some(((address, lineage), cluster)) = member.zip(cluster)
+                    && lineage != self.lineage()
                 {
-                    *self.stranger.lock() = Some((address, tokio::time::Instant::now()));
+                    self.strangers.record(address, cluster);
                 }
                 reply(stream, &self.status(caller)).await;
             }
@@ -62,12 +63,22 @@ impl ListedMember<'_> {
             peers: self.transport.list.addresses(),
             standbys: self.transport.list.standbys(),
             phase: Phase::Member {
-                cluster: self.group.configured_cluster,
-                lineage: self.lineage(),
-                has_leader: node.leader().is_some(),
+                cluster: self.summary(),
                 has_removed_caller: WorkerId::new(caller).is_some_and(|id| node.is_removed(id)),
                 is_fetching_output: missing_output::is_fetching(&node.applied),
             },
+        }
+    }
+
+    pub(super) fn summary(&self) -> ClusterSummary {
+        let node = self.group.node();
+        let worked_at_ms = Some(node.applied.read().state.now().as_ms());
+        ClusterSummary {
+            id: self.group.configured_cluster,
+            lineage: self.lineage(),
+            has_leader: node.leader().is_some(),
+            worked_at_ms,
+            takeover: Takeover::read(&node.applied.store().log),
         }
     }
 
@@ -81,8 +92,8 @@ impl ListedMember<'_> {
         let mut addresses = self.transport.list.with_standbys();
         addresses.extend(nodes.values().map(|(member, _)| member.peer_address.clone()));
         let own = nodes.get(&id).and_then(|(member, _)| addresses.take(&member.peer_address));
-        let request =
-            Request::Status { caller: id, member: own.clone().map(|it| (it, self.lineage())) };
+        let member = own.clone().map(|it| (it, self.lineage()));
+        let request = Request::Status { caller: id, member, cluster: Some(self.summary()) };
         let mut survey = self.transport.survey(&request, addresses).await;
         survey.extend(own.map(|address| (address, Ok(self.status(id)))));
         survey
@@ -112,10 +123,10 @@ impl ListedMember<'_> {
         }
         self.group.requests.barrier().await.map_err(|_| {
             "it has no leader. Start a majority of the members. If their disks are lost, run `stint repair` \
-             on a survivor, or empty all replicas to use cluster.restore_from"
+             on the survivor or standby with the newest data"
         })?;
         if !node.nodes().contains_key(&id.get()) {
-            self.add(applicant, newest_level, version).await?;
+            self.add(id, applicant, newest_level, version).await?;
             self.group.requests.barrier().await.map_err(|error| error.to_string())?;
         }
         // The applicant never asks again after a grant, so an entry that a new leader could discard is not enough.
@@ -130,15 +141,26 @@ impl ListedMember<'_> {
     /// Adds the applicant as a learner, after removing its predecessor.
     async fn add(
         &self,
+        id: WorkerId,
         applicant: Place,
         newest_level: u32,
         version: String,
     ) -> Result<(), String> {
         let node = self.group.node();
         let nodes = node.nodes();
-        if let Some(previous) = check(&applicant, &nodes, &self.survey(&nodes).await)? {
+        let survey = self.survey(&nodes).await;
+        let role = self.role_at(&applicant.peer_address, &nodes, &survey)?;
+        if let Some(previous) = check(&applicant, &nodes, &survey)? {
             tracing::warn!(%previous, address = applicant.peer_address, "replacing a replica that has lost its data");
-            self.remove(previous).await?;
+            secret_keys::hand_over(&self.group.requests, previous.get()).await;
+            let origin = self.group.origin_of_lists();
+            Box::pin(self.group.remove(&origin, previous))
+                .await
+                .map_err(|error| error.to_string())?;
+        }
+        // The join itself records a voter.
+        if role == MemberRole::Standby {
+            Box::pin(self.group.assign(id, role)).await.map_err(|error| error.to_string())?;
         }
         let request = pb::JoinRequest {
             cluster: self.group.configured_cluster.to_vec(),
@@ -155,6 +177,31 @@ impl ListedMember<'_> {
             Joined::Joined(_) => Ok(()),
             Joined::Refused(reason) | Joined::Unavailable(reason) => Err(reason),
         }
+    }
+
+    /// Returns the role that the voters' lists give a new member.
+    fn role_at(
+        &self,
+        address: &String,
+        nodes: &Nodes,
+        survey: &Survey,
+    ) -> Result<MemberRole, String> {
+        let lists_standby = |status: &Status| status.standbys.contains(address);
+        if is_majority(nodes, survey, |status| status.peers.contains(address)) {
+            return Ok(MemberRole::Voter);
+        }
+        // Without a recorded role, any voter that becomes the leader would promote a standby that it does not list.
+        if is_majority(nodes, survey, lists_standby)
+            && (self.group.records_roles() || answers(survey).all(|(_, it)| lists_standby(it)))
+        {
+            return Ok(MemberRole::Standby);
+        }
+        let silent =
+            survey.iter().filter_map(|(at, it)| Some(format!("; {at}: {}", it.as_ref().err()?)));
+        Err(format!(
+            "a majority of the voters must answer and have {address} in cluster.peers or cluster.standbys{}",
+            silent.collect::<String>()
+        ))
     }
 
     fn is_bootstrapping(&self) -> bool {
@@ -182,6 +229,7 @@ impl ListedMember<'_> {
             bootstraps,
             keyring: node.peers.managed().map(|managed| managed.keyring()),
             secret_key,
+            takeover: self.summary().takeover,
         }))
     }
 
@@ -199,26 +247,10 @@ impl ListedMember<'_> {
         let now = node.clock.now().ok_or("the cluster's time is not known yet")?;
         let expires_at = now.max(node.applied.read().state.now()).plus(JOIN_DURATION_MAX);
         let hash = TokenHash(Sha256::digest(&secret).into());
-        self.propose(Command::Members(Box::new(MembersChange::Invite { hash, expires_at })))
-            .await?;
+        let invite = Command::Members(Box::new(MembersChange::Invite { hash, expires_at }));
+        let answer = self.group.requests.propose(invite, Some(&self.group.origin_of_lists())).await;
+        answer.map_err(|error| error.to_string())?.map_err(|refusal| refusal.to_string())?;
         Ok(secret)
-    }
-
-    pub(super) async fn remove(&self, replica: WorkerId) -> Result<(), String> {
-        secret_keys::hand_over(&self.group.requests, replica.get()).await;
-        Box::pin(self.group.remove(&self.origin(), replica))
-            .await
-            .map_err(|error| error.to_string())
-    }
-
-    pub(super) async fn propose(&self, command: Command) -> Result<(), String> {
-        let answer = self.group.requests.propose(command, Some(&self.origin())).await;
-        answer.map_err(|error| error.to_string())?.map(drop).map_err(|refusal| refusal.to_string())
-    }
-
-    fn origin(&self) -> Origin {
-        let remote = format!("replica {}", self.group.node().id);
-        Origin { remote, request_id: "cluster.peers".to_owned(), ..Origin::default() }
     }
 }
 
@@ -226,17 +258,6 @@ impl ListedMember<'_> {
 /// that a late request cannot remove the applicant's own successor.
 fn check(applicant: &Place, nodes: &Nodes, survey: &Survey) -> Result<Option<WorkerId>, String> {
     let address = &applicant.peer_address;
-    // Any voter may become the leader, which would promote a standby that it does not know as one.
-    let is_standby = answers(survey).all(|(_, status)| status.standbys.contains(address))
-        && is_majority(nodes, survey, |_| true);
-    if !is_standby && !is_majority(nodes, survey, |status| status.peers.contains(address)) {
-        let silent =
-            survey.iter().filter_map(|(at, it)| Some(format!("; {at}: {}", it.as_ref().err()?)));
-        return Err(format!(
-            "a majority of the voters must answer and have {address} in cluster.peers, or all in cluster.standbys{}",
-            silent.collect::<String>()
-        ));
-    }
     match survey.get(address) {
         Some(Ok(status)) if status.replica == applicant.replica => {}
         Some(Ok(_)) => return Err(format!("another replica answers at {address}")),

@@ -127,6 +127,9 @@ impl FormationRecord {
         if grant.lineage != grant.cluster {
             store.begin_lineage(grant.lineage)?;
         }
+        if let Some(takeover) = grant.takeover {
+            takeover.save(&store.log)?;
+        }
         if grant.bootstraps {
             record.initial_members = grant.members;
         } else {
@@ -204,6 +207,7 @@ mod tests {
             bootstraps: false,
             keyring: None,
             secret_key: None,
+            takeover: None,
         };
         FormationRecord::open(dir).unwrap().install(grant).unwrap()
     }

@@ -11,18 +11,28 @@
 use std::collections::BTreeSet;
 
 use super::messages::{Backups, Founder, Phase, Survey, answers};
-use super::wait::{FormationWait, Obstacle, Obstacles};
+use super::transport::PeerList;
+use super::wait::{FormationWait, Obstacle, Obstacles, Remark};
 
-/// Checks that every peer answers, is empty and has the same list. The error describes those that do not.
-pub(super) fn check_all_empty(survey: &Survey) -> Result<(), FormationWait> {
+/// Checks that every peer and standby answers, is empty and has this replica's lists. A silent standby may have newer data
+/// than any backup. The error describes those that do not.
+pub(super) fn check_all_empty(survey: &Survey, list: &PeerList) -> Result<(), FormationWait> {
+    let (peers, standbys) = (list.addresses(), list.standbys());
     let mut ids = BTreeSet::new();
     let mut obstacles = Vec::new();
     for (address, status) in survey {
         let obstacle = match status {
+            Err(error) if standbys.contains(address) => {
+                Obstacle::SilentStandby(Remark(error.to_string()))
+            }
             Err(error) => error.into(),
             Ok(status) if !matches!(status.phase, Phase::Empty { .. }) => Obstacle::HasData,
-            Ok(status) if !status.peers.iter().eq(survey.keys()) => {
-                Obstacle::OtherList(status.peers.clone())
+            Ok(_) if standbys.contains(address) => continue,
+            Ok(status) if status.peers != peers => {
+                Obstacle::OtherList("peers", status.peers.clone())
+            }
+            Ok(status) if status.standbys != standbys => {
+                Obstacle::OtherList("standbys", status.standbys.clone())
             }
             Ok(status) if !ids.insert(status.replica) => Obstacle::Duplicate,
             Ok(_) => continue,

@@ -7,6 +7,7 @@ use stint_core::WorkerId;
 use stint_tls::Keyring;
 
 use crate::config::{InitialMembers, Member};
+use crate::recovery::repair::Takeover;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Request {
@@ -16,6 +17,9 @@ pub(super) enum Request {
         /// The caller's peer address and lineage, if it is a member.
         #[serde(default)]
         member: Option<(String, [u8; 16])>,
+        /// The caller's view of its cluster, if it is a member.
+        #[serde(default)]
+        cluster: Option<ClusterSummary>,
     },
     /// A request for an [`Admission`].
     Join { applicant: Place, newest_level: u32, version: String },
@@ -54,16 +58,38 @@ pub(super) enum Phase {
     /// The replica has data, and is about to open it.
     Starting,
     Member {
-        lineage: [u8; 16],
-        has_leader: bool,
+        #[serde(flatten)]
+        cluster: ClusterSummary,
         has_removed_caller: bool,
-        /// The configured ID, which a repair keeps and a restore replaces.
-        #[serde(default)]
-        cluster: [u8; 16],
         /// Whether it still needs other members for the job output from before its snapshot.
         #[serde(default)]
         is_fetching_output: bool,
     },
+}
+
+/// A member's view of its cluster, by which two clusters compare their data.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(super) struct ClusterSummary {
+    /// The configured ID, which a repair keeps and a restore replaces.
+    #[serde(default, rename = "cluster")]
+    pub(super) id: [u8; 16],
+    pub(super) lineage: [u8; 16],
+    pub(super) has_leader: bool,
+    /// The time of the last entry, or `None` if the member's version does not report it.
+    #[serde(default)]
+    pub(super) worked_at_ms: Option<u64>,
+    /// The repair with which the lineage began.
+    #[serde(default)]
+    pub(super) takeover: Option<Takeover>,
+}
+
+impl Status {
+    pub(super) fn cluster(&self) -> Option<ClusterSummary> {
+        match self.phase {
+            Phase::Member { cluster, .. } => Some(cluster),
+            Phase::Empty { .. } | Phase::Starting => None,
+        }
+    }
 }
 
 /// An empty replica, and its contribution to a new cluster.
@@ -111,6 +137,8 @@ pub(super) struct Grant {
     /// `None` if there are no stored secrets, or if the member has not found their key.
     #[serde(default)]
     pub(super) secret_key: Option<GrantedKey>,
+    #[serde(default)]
+    pub(super) takeover: Option<Takeover>,
 }
 
 /// The key of the stored secrets. A standby that fetched it later could get the log first, and take over without the key.
@@ -142,25 +170,6 @@ pub(super) fn answers(survey: &Survey) -> impl Iterator<Item = (&String, &Status
 /// Returns whether a member of the cluster with this lineage has removed the replica that made the survey.
 pub(super) fn reports_removal(survey: &Survey, own: [u8; 16]) -> bool {
     answers(survey).any(|(_, status)| {
-        matches!(status.phase, Phase::Member { lineage, has_removed_caller: true, .. } if lineage == own)
+        matches!(status.phase, Phase::Member { cluster, has_removed_caller: true, .. } if cluster.lineage == own)
     })
-}
-
-/// Returns an error if one of the `standbys` leads a cluster that a repair has made from the one with these IDs.
-pub(super) fn check_not_succeeded(
-    survey: &Survey,
-    standbys: &BTreeSet<String>,
-    own_cluster: [u8; 16],
-    own: [u8; 16],
-) -> Result<(), crate::error::Error> {
-    let has_taken_over = |status: &Status| matches!(status.phase, Phase::Member { lineage, cluster, has_leader: true, .. } if cluster == own_cluster && lineage != own);
-    match answers(survey)
-        .find(|(address, status)| standbys.contains(*address) && has_taken_over(status))
-    {
-        None => Ok(()),
-        Some((address, _)) => Err(crate::error::Error::Invalid(format!(
-            "the standby {address} has taken over, so this replica's data is outdated. To join the new cluster, move \
-             the data directory's contents away and start again"
-        ))),
-    }
 }

@@ -1,7 +1,7 @@
 //! Brings a data directory to the point where a replica can start on it.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::path::PathBuf;
 
@@ -15,18 +15,19 @@ use tokio::time::{Instant, sleep};
 
 use super::directory::FormationRecord;
 use super::messages::{
-    Admission, Backups, Founder, Phase, Place, Request, Status, Survey, answers,
-    check_not_succeeded, reports_removal,
+    Admission, Backups, ClusterSummary, Founder, Phase, Place, Request, Status, Survey, answers,
+    reports_removal,
 };
 use super::transport::{PeerList, Transport, reply};
 use super::wait::{FormationWait, Obstacle, Obstacles, Remark};
-use super::{backups, founding};
+use super::{backups, founding, rivals};
 use crate::blocking::blocking;
 use crate::error::Error;
 use crate::limits::ACCEPT_RETRY_DELAY;
 use crate::limits::formation::{
     CALLERS_MAX, COMPARE_INTERVAL, FOUNDING_DELAY, REMINDER_INTERVAL, SURVEY_INTERVAL, SURVEY_PAUSE,
 };
+use crate::recovery::repair::examine;
 use crate::recovery::restore::{BackupFile, invalid};
 use crate::secret_keys::cipher::{RecoveryKey, random};
 
@@ -134,7 +135,7 @@ impl Startup<'_> {
     }
 
     fn request(&self) -> Request {
-        Request::Status { caller: self.record.borrow().replica, member: None }
+        Request::Status { caller: self.record.borrow().replica, member: None, cluster: None }
     }
 
     /// Returns this replica's entry in the list.
@@ -158,8 +159,10 @@ impl Startup<'_> {
         let known = [&self.config.advertised, &record.address, &self.config.recorded];
         let known = known.into_iter().find_map(Clone::clone);
         let own = blocking(move || record.cluster_and_lineage()).await.map_err(Error::failed)??;
-        if let Some([cluster, lineage]) = own {
-            check_not_succeeded(survey, &self.config.list.standbys(), cluster, lineage)?;
+        if let Some([cluster, lineage]) = own
+            && rivals::clusters(survey).any(|(_, it)| it.id == cluster && it.lineage != lineage)
+        {
+            self.check_not_superseded(survey).await?;
         }
         if own.is_some_and(|[_, lineage]| reports_removal(survey, lineage)) {
             self.change(FormationRecord::set_aside).await?;
@@ -167,6 +170,23 @@ impl Startup<'_> {
         }
         let address = self.locate(survey).or_else(|reason| known.ok_or(reason))?;
         Ok(self.change(|record| record.with_address(address)).await?)
+    }
+
+    /// Fails if the data is from before a takeover, so that returning voters cannot form a second cluster.
+    async fn check_not_superseded(&self, survey: &Survey) -> Result<(), Error> {
+        let dir = self.config.dir.clone();
+        // The start of the replica reports data that cannot be read.
+        let Ok(own) = blocking(move || examine(&dir)).await.map_err(Error::failed)? else {
+            return Ok(());
+        };
+        let own = ClusterSummary {
+            id: own.identity.cluster,
+            lineage: own.lineage,
+            has_leader: false,
+            worked_at_ms: own.last_at.map(stint_core::Timestamp::as_ms),
+            takeover: own.takeover,
+        };
+        rivals::check_not_superseded(own, survey)
     }
 
     /// Makes an empty replica a member of an existing or a new cluster.
@@ -179,11 +199,9 @@ impl Startup<'_> {
         let has_member =
             answers(&survey).any(|(_, status)| matches!(status.phase, Phase::Member { .. }));
         let address = self.locate(&survey);
-        if !has_member {
-            survey.retain(|address, _| peers.contains(address));
-        }
         let all_empty = outside.map_or(Ok(()), |at| Err(FormationWait::OtherCluster(at)));
-        let all_empty = all_empty.and_then(|()| founding::check_all_empty(&survey));
+        let all_empty =
+            all_empty.and_then(|()| founding::check_all_empty(&survey, &self.config.list));
         if all_empty.is_err() {
             self.published.take();
         }
@@ -204,6 +222,7 @@ impl Startup<'_> {
         if self.started_at.elapsed() < FOUNDING_DELAY {
             return Err(FormationWait::DifferentViews.into());
         }
+        survey.retain(|address, _| peers.contains(address));
         self.found(&survey, place).await
     }
 
@@ -221,15 +240,13 @@ impl Startup<'_> {
 
     async fn join(&self, survey: &Survey, applicant: Place) -> Result<(), Setback> {
         let mut members = Vec::new();
-        let mut working = BTreeSet::new();
-        for (address, status) in answers(survey) {
-            if let Phase::Member { lineage, has_leader, .. } = status.phase {
-                members.push((!has_leader, address));
-                working.extend(has_leader.then_some(lineage));
-            }
+        let mut working = BTreeMap::new();
+        for (address, cluster) in rivals::clusters(survey) {
+            members.push((!cluster.has_leader, address));
+            working.extend(cluster.has_leader.then_some((cluster.lineage, address)));
         }
-        if working.len() > 1 {
-            return Err(FormationWait::DifferentClusters.into());
+        if let [one, other, ..] = Vec::from_iter(working.into_values())[..] {
+            return Err(FormationWait::DifferentClusters(one.clone(), other.clone()).into());
         }
         members.sort();
         let request = Request::Join {

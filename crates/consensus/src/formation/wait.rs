@@ -5,6 +5,8 @@ use std::io::{self, ErrorKind};
 
 use derive_more::Display;
 
+use super::rivals::WAY_OUT;
+
 /// A reason to wait. It is reported again when it is no longer equal to the last one.
 #[derive(Debug, PartialEq, Display)]
 pub(super) enum FormationWait {
@@ -14,8 +16,8 @@ pub(super) enum FormationWait {
     NotFound(Obstacles),
     #[display("this replica was removed, and starts again as an empty one")]
     Removed,
-    #[display("the peers belong to different clusters; empty the replicas of the wrong one")]
-    DifferentClusters,
+    #[display("{_0} and {_1} belong to different clusters. {WAY_OUT}")]
+    DifferentClusters(String, String),
     #[display("the cluster has used this replica's id; trying a new one")]
     UsedId,
     #[display("a cluster exists, but {_0} cannot admit this replica: {_1}")]
@@ -35,7 +37,7 @@ pub(super) enum FormationWait {
     #[display("a new cluster needs cluster.admin_token_file; set it, and restart")]
     NoToken,
     #[display(
-        "a cluster with this secret has a member at {_0}, so no new one is created; stop it, or let it add this replica"
+        "a cluster with this secret has a member at {_0}, whose data may be newer than any backup, so no new one is created; add this replica to that cluster's lists"
     )]
     OtherCluster(String),
     #[display("this standby waits for the peers to form their cluster")]
@@ -53,8 +55,13 @@ pub(super) enum Obstacle {
     Refuses(Remark),
     #[display("it has data")]
     HasData,
-    #[display("its cluster.peers differs: {_0:?}")]
-    OtherList(std::collections::BTreeSet<String>),
+    #[display(
+        "this standby may have newer data than any backup ({_0}). Start it, or restore the link. Only if its data is lost \
+         for good, delete it from cluster.standbys on every peer"
+    )]
+    SilentStandby(Remark),
+    #[display("its cluster.{_0} differs: {_1:?}")]
+    OtherList(&'static str, std::collections::BTreeSet<String>),
     #[display("another entry leads to the same replica, or to a copy of its disk")]
     Duplicate,
 }

@@ -1,8 +1,7 @@
 //! Online membership changes, which the leader performs one step at a time.
 //!
-//! A new member joins as a learner, and is promoted to voter once it has caught up. A removal is first
-//! recorded in the state, which bans the ID forever and denies its worker a lease, and is then applied to the
-//! Raft membership. A leader that finds the membership behind the state finishes its predecessor's work.
+//! A new member joins as a learner. A removal is first recorded in the state, which bans the ID forever and denies its
+//! worker a lease, and is then applied to the Raft membership. `reconcile.rs` completes both.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,13 +19,11 @@ use tokio::time::Instant;
 use crate::config::Member;
 use crate::error::Error;
 use crate::limits::{
-    CHANGE_TIMEOUT, LEADER_RETRY_DELAY, MEMBER_BYTES, MEMBERSHIP_BYTES_MAX,
-    MEMBERSHIP_CHECK_INTERVAL, REMOVED_GRACE,
+    CHANGE_TIMEOUT, LEADER_RETRY_DELAY, MEMBER_BYTES, MEMBERSHIP_BYTES_MAX, REMOVED_GRACE,
 };
 use crate::members::authority;
 use crate::members::group::Group;
 use crate::members::poll::PeerStatus;
-use crate::members::promotion::Rounds;
 use crate::peers::Lane;
 use crate::peers::table::Report;
 
@@ -70,7 +67,11 @@ impl Group {
     }
 
     /// Commits a client's membership request to the log.
-    async fn commit_change(&self, origin: &Origin, change: MembersChange) -> Result<(), Error> {
+    pub(super) async fn commit_change(
+        &self,
+        origin: &Origin,
+        change: MembersChange,
+    ) -> Result<(), Error> {
         let answer =
             self.requests.propose(Command::Members(Box::new(change)), Some(origin)).await?;
         answer.map(drop).map_err(|refusal| Error::MembershipRefused(refusal.to_string()))
@@ -203,8 +204,19 @@ impl Group {
         let nodes = self.node().nodes();
         let Some((_, is_voter)) = nodes.get(&replica) else {
             let id = WorkerId::new(replica)?;
-            let was_removed = self.node().applied.read().state.is_removed(id);
-            return if was_removed { None } else { Some(ChangeOutcome::NoSuchMember) };
+            let state = &self.node().applied.read().state;
+            if state.is_removed(id) {
+                return None;
+            }
+            let is_left_behind = state.worker(id).is_some_and(|it| it.remote.is_none());
+            return Some(if is_left_behind {
+                ChangeOutcome::Refused(format!(
+                    "replica {id} left with a restore or repair, and its worker is dropped once it has no runs. If its \
+                     host is off, run: stint worker confirm-off {id}"
+                ))
+            } else {
+                ChangeOutcome::NoSuchMember
+            });
         };
         if !is_voter {
             return None;
@@ -231,7 +243,7 @@ impl Group {
         )))
     }
 
-    async fn remove_as_leader(&self, replica: u64) -> ChangeOutcome {
+    pub(super) async fn remove_as_leader(&self, replica: u64) -> ChangeOutcome {
         let nodes = self.node().nodes();
         let Some((_, is_voter)) = nodes.get(&replica) else { return ChangeOutcome::Done };
         if let Some(refusal) = self.check_removable(replica) {
@@ -303,7 +315,7 @@ impl Group {
     }
 
     /// Returns whether `replica` has recently acknowledged a heartbeat from this leader.
-    fn is_responsive(&self, replica: u64) -> bool {
+    pub(super) fn is_responsive(&self, replica: u64) -> bool {
         if replica == self.node().id.get() {
             return true;
         }
@@ -327,101 +339,6 @@ impl Group {
             && self.node().leader_contact.elapsed().is_none_or(|led| led >= self.silence_max());
         if has_waited { ChangeOutcome::Refused(reason) } else { ChangeOutcome::Unknown(reason) }
     }
-
-    /// Returns a learner that has caught up, according to this leader.
-    fn next_to_promote(&self, rounds: &mut Rounds) -> Option<u64> {
-        let is_wanted = |id: u64| {
-            WorkerId::new(id).is_some_and(|id| !self.node().applied.read().state.is_removed(id))
-        };
-        let caught_up = rounds.caught_up(self.node());
-        caught_up
-            .into_iter()
-            .find(|id| is_wanted(*id) && self.is_responsive(*id) && !self.node().is_standby(*id))
-    }
-
-    /// Records when this leader first saw each learner, and returns whether there are any. Followers track
-    /// none.
-    fn track_learners(&self) -> bool {
-        let is_leader = self.node().is_leader();
-        let mut nodes = if is_leader { self.node().nodes() } else { BTreeMap::new() };
-        nodes.retain(|id, _| !self.node().is_standby(*id));
-        let mut since = self.learners.lock();
-        let is_learner = |id: &u64| nodes.get(id).is_some_and(|(_, is_voter)| !is_voter);
-        since.retain(|id, _| is_learner(id));
-        for id in nodes.keys().filter(|id| is_learner(id)) {
-            since.entry(*id).or_insert_with(Instant::now);
-        }
-        !since.is_empty()
-    }
-
-    /// Returns whether the membership is a joint configuration, which needs a majority of both the old and
-    /// the new voters. Raft stays in it if the leader fails between the two entries of a change.
-    fn is_joint(&self) -> bool {
-        self.node().metrics().membership_config.membership().get_joint_config().len() > 1
-    }
-
-    /// Returns a member that the state has removed but that is still in the Raft membership.
-    fn next_to_remove(&self) -> Option<u64> {
-        let members = self.node().nodes();
-        let view = self.node().applied.read();
-        let is_removed = |id: &u64| WorkerId::new(*id).is_some_and(|id| view.state.is_removed(id));
-        members.into_keys().find(is_removed)
-    }
-}
-
-/// Promotes learners and completes removals while this replica is the leader. Runs until shutdown.
-///
-/// The task wakes when an entry is applied or the membership changes. It polls while a removal or a promotion
-/// is pending, because a promotion depends on the learner's lag.
-pub(crate) async fn run(group: Arc<Group>) {
-    let node = group.node();
-    let mut progress = node.applied.progress();
-    let mut role = node.role.subscribe();
-    let (mut is_busy, mut rounds) = (true, Rounds::default());
-    loop {
-        tokio::time::sleep(MEMBERSHIP_CHECK_INTERVAL).await;
-        let is_open = tokio::select! {
-            () = std::future::ready(()), if is_busy => true,
-            changed = progress.changed() => changed.is_ok(),
-            changed = role.changed() => changed.is_ok(),
-            // The list may have made a standby a peer.
-            () = tokio::time::sleep(crate::limits::formation::SURVEY_INTERVAL) => true,
-        };
-        if !is_open {
-            return;
-        }
-        if node.is_removed(node.id) {
-            stop_as_removed(&group).await;
-        }
-        is_busy = group.track_learners();
-        if !node.is_leader() {
-            continue;
-        }
-        if let Some(replica) = group.next_to_promote(&mut rounds)
-            && failpoint!("consensus::members::promote").is_ok()
-        {
-            let change = ChangeMembers::AddVoterIds(BTreeSet::from([replica]));
-            let outcome = group.write(change).await;
-            tracing::info!(
-                replica = format!("{replica:012x}"),
-                ?outcome,
-                "promoting a learner to voter"
-            );
-            warn_if_even(&group);
-        }
-        if let Some(replica) = group.next_to_remove() {
-            is_busy = true;
-            let outcome = group.remove_as_leader(replica).await;
-            tracing::info!(replica = format!("{replica:012x}"), ?outcome, "removing a member");
-            warn_if_even(&group);
-        } else if group.is_joint() {
-            is_busy = true;
-            // Any change, even an empty one, makes openraft leave the joint configuration.
-            let outcome = group.write(ChangeMembers::AddVoterIds(BTreeSet::new())).await;
-            tracing::info!(?outcome, "finishing an interrupted membership change");
-            warn_if_even(&group);
-        }
-    }
 }
 
 /// Checks that a membership with these members can be stored.
@@ -433,14 +350,6 @@ pub(super) fn check_size<'a>(all: impl Iterator<Item = &'a Member>) -> Result<()
         ));
     }
     Ok(())
-}
-
-fn warn_if_even(group: &Group) {
-    if let Some(warning) =
-        even_voters_warning(group.node().nodes().values().filter(|(_, is_voter)| *is_voter).count())
-    {
-        tracing::warn!("{warning}");
-    }
 }
 
 /// Returns a warning if the number of voters is even.

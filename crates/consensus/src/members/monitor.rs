@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures_util::future::join_all;
+use stint_core::MemberRole;
 
 use crate::blocking::blocking;
 use crate::limits::{
@@ -50,6 +51,24 @@ pub(crate) async fn poll_peers(group: Arc<Group>) {
             Some(_) => LINK_POLL_INTERVAL,
         };
         tokio::time::sleep(pause).await;
+    }
+}
+
+/// Polls the standbys until shutdown. They have their own rounds, so that a distant one never delays the voters'.
+pub(crate) async fn poll_standbys(group: Arc<Group>) {
+    let node = group.node();
+    loop {
+        let mut standbys = node.learners_as(MemberRole::Standby);
+        standbys.remove(&node.id.get());
+        let polls = standbys.iter().map(|(id, address)| poll_peer(&group, *id, address));
+        for mut answer in join_all(polls).await.into_iter().flatten() {
+            // A standby that is low on memory warns, but must not make the voters reject work.
+            if let Some(condition) = &mut answer.condition {
+                condition.memory = None;
+            }
+            changes::handle_status(&group, &answer);
+        }
+        tokio::time::sleep(PEER_POLL_INTERVAL).await;
     }
 }
 

@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use openraft::Instant as _;
-use stint_core::{Level, Timestamp, WorkerId};
+use stint_core::{Level, MemberRole, Timestamp, WorkerId};
 use stint_storage::Usage;
 
 use crate::config::Member;
@@ -144,6 +144,7 @@ pub(crate) fn of(group: &Group) -> ClusterStatus {
     // publishes new metrics in between.
     let disk = node.applied.store().usage().ok();
     let (warnings, no_vote) = (own_warnings(group, disk), group.no_vote_reason());
+    let standbys = node.learners_as(MemberRole::Standby);
     let metrics = node.metrics();
     let last_log_index = metrics.last_log_index.unwrap_or(0);
     let membership = metrics.membership_config.membership();
@@ -151,7 +152,7 @@ pub(crate) fn of(group: &Group) -> ClusterStatus {
     // substitute for another voter.
     let configs = membership.get_joint_config();
     let is_voter = |id: &u64| configs.iter().all(|voters| voters.contains(id));
-    let (outage, standbys) = (node.outage_in(&metrics), node.peers.standbys.lock().clone());
+    let outage = node.outage_in(&metrics);
     let (skewed, learners) = (node.clock.skewed(node.id.get()), group.learners.lock().clone());
     let leader = metrics.current_leader.filter(|_| metrics.replication.is_none());
     let newest = leader.and_then(|id| Some(node.peer_table.report(id)?.condition?.last_log_index));
@@ -182,7 +183,7 @@ pub(crate) fn of(group: &Group) -> ClusterStatus {
                 id: WorkerId::new(*id)?,
                 member: member.clone(),
                 is_voter: is_voter(id),
-                is_standby: !is_voter(id) && standbys.contains(&member.peer_address),
+                is_standby: standbys.contains_key(id),
                 lag,
                 is_reachable,
                 response_age: last_ack.map_or(report_age, |at| at.as_ref().map(|at| at.elapsed())),
@@ -237,7 +238,9 @@ fn own_condition(
     let growth = group.node().applied.disk_growth_bytes_per_day.load(Ordering::Relaxed);
     let own =
         Condition::new(last_log_index, disk, group.requests.memory.usage(), warnings.to_vec());
-    Condition { disk_growth_bytes_per_day: growth, ..own }
+    let (lacks_output, lacks_secret_key) =
+        (group.node().lacks_output(), group.node().lacks_secret_key());
+    Condition { disk_growth_bytes_per_day: growth, lacks_output, lacks_secret_key, ..own }
 }
 
 /// Returns warnings about this replica's disk, memory or Raft, and those that other components have set.

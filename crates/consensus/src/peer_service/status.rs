@@ -66,7 +66,7 @@ pub(crate) async fn answer(
         routes: node.peers.routes.answering(),
         newest_level: Level::NEWEST.get(),
         version: VERSION.to_owned(),
-        cluster_level: node.applied.read().state.level().get(),
+        cluster_level: group.requests.level().get(),
         last_log_index: metrics.last_log_index.unwrap_or(0),
         disk_free_bytes,
         disk_total_bytes,
@@ -82,5 +82,7 @@ pub(crate) async fn answer(
         confirmed,
         links: node.peer_table.links.lock().clone(),
         is_fetching_output: missing_output::is_fetching(&node.applied),
+        lacks_output: node.lacks_output(),
+        lacks_secret_key: node.lacks_secret_key(),
     })
 }

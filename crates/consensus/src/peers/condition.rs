@@ -24,6 +24,10 @@ pub struct Condition {
     pub warnings: Vec<Warning>,
     /// The version of its time zone database; empty if not reported.
     pub time_zone_rules: String,
+    /// Whether it lacks job output from before a snapshot.
+    pub lacks_output: bool,
+    /// Whether it lacks the key of the stored secrets.
+    pub lacks_secret_key: bool,
 }
 
 impl Condition {
@@ -65,6 +69,8 @@ impl Condition {
             }),
             warnings: answer.warnings.iter().take(WARNINGS_MAX).enumerate().map(warning).collect(),
             time_zone_rules: rules.take(RULES_BYTES_MAX).collect(),
+            lacks_output: answer.lacks_output || answer.is_fetching_output,
+            lacks_secret_key: answer.lacks_secret_key,
         })
     }
 }

@@ -26,6 +26,8 @@ pub enum WarningKind {
     RefusedWorker,
     /// `cluster.peers` differs from the members. That is no fault of the replica, and all with that list report it.
     PeerList,
+    /// Another cluster with the same secret works too, so jobs may run twice.
+    RivalCluster,
     /// Any other problem.
     Other,
 }
@@ -43,6 +45,7 @@ impl WarningKind {
             Self::Certificate => pb::WarningKind::Certificate,
             Self::RefusedWorker => pb::WarningKind::RefusedWorker,
             Self::PeerList => pb::WarningKind::PeerList,
+            Self::RivalCluster => pb::WarningKind::RivalCluster,
             Self::Other => pb::WarningKind::Other,
         })
     }
@@ -55,6 +58,7 @@ impl WarningKind {
             Ok(pb::WarningKind::Certificate) => Self::Certificate,
             Ok(pb::WarningKind::RefusedWorker) => Self::RefusedWorker,
             Ok(pb::WarningKind::PeerList) => Self::PeerList,
+            Ok(pb::WarningKind::RivalCluster) => Self::RivalCluster,
             Ok(pb::WarningKind::Other) | Err(_) => Self::Other,
         }
     }

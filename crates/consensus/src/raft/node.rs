@@ -12,13 +12,14 @@ use openraft::async_runtime::WatchReceiver as _;
 use openraft::type_config::alias::WatchReceiverOf;
 use openraft::{Raft, RaftMetrics};
 use parking_lot::Mutex;
-use stint_core::WorkerId;
+use stint_core::{MemberRole, WorkerId};
 use stint_proto::log::v1 as pb;
 use stint_storage::Counter;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::apply::applied::Applied;
+use crate::apply::missing_output;
 use crate::apply::state_machine::StateMachine;
 use crate::blocking::blocking;
 use crate::clock::Clock;
@@ -230,11 +231,28 @@ impl Node {
         }
     }
 
-    /// Returns whether a member is listed as a standby. It must not be called while the metrics are borrowed.
-    pub(crate) fn is_standby(&self, id: u64) -> bool {
-        self.nodes()
-            .get(&id)
-            .is_some_and(|(it, _)| self.peers.standbys.lock().contains(&it.peer_address))
+    pub(crate) fn lacks_output(&self) -> bool {
+        missing_output::is_set(&self.applied.store().log).unwrap_or(true)
+    }
+
+    pub(crate) fn lacks_secret_key(&self) -> bool {
+        let id = self.applied.read().state.secret_key().map(|record| record.id);
+        id.is_some_and(|id| self.secret_keys.get(id).is_none())
+    }
+
+    /// Returns the members that do not vote and should have this role, with their peer addresses. It must not be called
+    /// while the metrics are borrowed.
+    pub(crate) fn learners_as(&self, wanted: MemberRole) -> BTreeMap<u64, String> {
+        let learners = self.nodes().into_iter().filter(|(_, (_, is_voter))| !is_voter);
+        let learners = learners.map(|(id, (member, _))| (id, member.peer_address));
+        learners.filter(|(id, address)| self.desired_role(*id, address) == wanted).collect()
+    }
+
+    /// A cluster that is being upgraded records no roles yet, and must not promote its standby meanwhile.
+    fn desired_role(&self, id: u64, address: &str) -> MemberRole {
+        let recorded = WorkerId::new(id).and_then(|id| self.applied.read().state.member_role(id));
+        let is_listed = self.peers.listed_standbys.lock().contains(address);
+        recorded.unwrap_or(if is_listed { MemberRole::Standby } else { MemberRole::Voter })
     }
 
     /// Returns all members, each with whether it is a voter.

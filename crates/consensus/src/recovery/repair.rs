@@ -11,11 +11,12 @@ use bytes::Bytes;
 use openraft::EntryPayload;
 use openraft::vote::RaftLeaderId as _;
 use prost::Message as _;
+use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use stint_codec::{decode_audited, decode_header};
 use stint_core::{Command, Timestamp, WorkerId};
 use stint_proto::log::v1 as pb;
-use stint_storage::{Identity, Store};
+use stint_storage::{Durable, Identity, Lineage, Log, Store};
 
 use crate::config::Member;
 use crate::error::Error;
@@ -37,6 +38,8 @@ use crate::recovery::restore::{
 pub struct SurvivorInfo {
     /// The replica and cluster that own the directory.
     pub identity: Identity,
+    pub(crate) lineage: Lineage,
+    pub(crate) takeover: Option<Takeover>,
     /// The highest term that it has seen.
     pub term: u64,
     /// The term and index of its last entry. The replica with the highest pair is the most up to date.
@@ -61,6 +64,30 @@ impl SurvivorInfo {
     }
 }
 
+/// The repair with which a lineage began. It tells returning replicas whether they have done anything since.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Takeover {
+    pub(crate) previous_lineage: Lineage,
+    /// The time of the repair, by the survivor's clock.
+    pub(crate) at_ms: u64,
+    /// The time of the survivor's last entry.
+    pub(crate) data_until_ms: u64,
+}
+
+impl Takeover {
+    /// The key in the log's metadata.
+    const KEY: &str = "takeover";
+
+    pub(crate) fn read(log: &Log) -> Option<Self> {
+        serde_json::from_slice(&log.get(Self::KEY).ok()??).ok()
+    }
+
+    pub(crate) fn save(self, log: &Log) -> Result<(), Error> {
+        let bytes = serde_json::to_vec(&self).expect("numbers can be encoded");
+        Ok(log.put(Self::KEY, &bytes, Durable::Now)?)
+    }
+}
+
 /// Summarizes the data directory of a stopped replica. Reads every log entry.
 ///
 /// # Errors
@@ -70,8 +97,7 @@ pub fn examine(dir: &Path) -> Result<SurvivorInfo, Error> {
     inspect(&open(dir)?).map(|(survivor, _)| survivor)
 }
 
-/// Makes a replica the only member of its cluster, which commits its whole log. `now` only distinguishes this
-/// repair from others.
+/// Makes a replica the only member of its cluster, which commits its whole log. `now` is the local time.
 ///
 /// # Errors
 /// The errors of [`examine`], in which case nothing is changed.
@@ -100,6 +126,12 @@ pub fn repair(
     // Change the lineage first. If the repair is interrupted after that, the old peers already reject this
     // replica, and the repair can be run again.
     store.begin_lineage(lineage(&survivor, now))?;
+    Takeover {
+        previous_lineage: survivor.lineage,
+        at_ms: now.as_ms(),
+        data_until_ms: stamp.as_ms(),
+    }
+    .save(&store.log)?;
     put_vote(&store, leader_id)?;
     clear_vote_floor(&store.log)?;
     let membership = Entry { log_id: at(1), payload: EntryPayload::Membership(membership) };
@@ -168,6 +200,8 @@ fn inspect(store: &Store) -> Result<(SurvivorInfo, LogId), Error> {
     let committed = stored_id(store, COMMITTED)?.map_or(0, |id| id.index);
     let survivor = SurvivorInfo {
         identity,
+        lineage: store.lineage()?.unwrap_or(identity.cluster),
+        takeover: Takeover::read(&store.log),
         term: term(store)?.max(last.leader_id.term),
         last: (last.leader_id.term, last.index),
         last_at,

@@ -130,7 +130,7 @@ fn classify(store: &Store, index: u64, description: String) -> Result<EntryToSki
 }
 
 /// Applies a proposal, and returns whether that would stop a replica with the advice to skip it.
-fn fails(state: &mut State, proposal: &[u8]) -> bool {
+pub(super) fn fails(state: &mut State, proposal: &[u8]) -> bool {
     match decode_audited(proposal) {
         Ok((at, command, _)) => {
             catch_unwind(AssertUnwindSafe(|| state.apply(at, command))).is_err()
@@ -141,7 +141,7 @@ fn fails(state: &mut State, proposal: &[u8]) -> bool {
 }
 
 /// Returns the first index from `first` to before `end` whose command is not skipped and matches.
-fn find_command(
+pub(super) fn find_command(
     store: &Store,
     first: u64,
     end: u64,

@@ -51,6 +51,10 @@ pub struct Repair {
     /// Only show the replica's state. Run this on every surviving replica, then repair the most recent one.
     #[arg(long, conflicts_with = "confirm")]
     pub look: bool,
+    /// Repair a temporary copy, and report the data's age and the work that would be held. It contacts no other host, and
+    /// the replica may be running. Exits with 1 if a takeover would be incomplete.
+    #[arg(long, conflicts_with_all = ["look", "also", "confirm", "from_peers", "skip_entry"])]
+    pub rehearse: bool,
     /// Data directories of other surviving replicas, or copies of them. The repair is refused if one of them
     /// is more recent.
     #[arg(long, value_name = "DIR")]

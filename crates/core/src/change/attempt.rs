@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::change::{alarm, consequence, ending, notify, series};
+use crate::change::{alarm, consequence, ending, hold, notify, series};
 use crate::record::{
     AttemptEnd, Ending, Event, Events, Job, JobId, Notification, Occasion, OnWorkerLoss, Phrase,
     Span, Status, limits,
@@ -132,6 +132,7 @@ pub(crate) fn lose(state: &mut State, events: &mut Events, id: JobId, loss: Loss
         if let Some(detail) = detail {
             notify_lost(state, events, &job, detail);
         }
+        hold::hold_lost_run(state, id);
     }
     consequence::follow(state, events);
 }

@@ -13,9 +13,9 @@ use crate::change::attempt::{self, Loss};
 use crate::change::{consequence, disconnect, ending, remote_workers};
 use crate::record::bounds::{at_most, capacity_within_limits, truncate_profile};
 use crate::record::{
-    Answer, Attempt, CapacityMap, Claims, Draining, Epoch, Event, Events, JobId, LeaseId, OldRule,
-    Refusal, Registration, Reply, Span, Status, Worker, WorkerId, WorkerStatus, limits,
-    offers_within_limits,
+    Answer, Attempt, CapacityMap, Claims, Draining, Epoch, Event, Events, Feature, JobId, LeaseId,
+    MemberRole, MembersRefusal, OldRule, Refusal, Registration, Reply, Span, Status, Worker,
+    WorkerId, WorkerStatus, limits, offers_within_limits,
 };
 use crate::state::State;
 
@@ -23,6 +23,9 @@ use crate::state::State;
 /// has claimed yet wait for [`confirm`].
 pub(crate) fn register(state: &mut State, events: &mut Events, new: Registration) -> Answer {
     state.check_not_removed(new.worker)?;
+    if state.member_role(new.worker) == Some(MemberRole::Standby) {
+        return Err(MembersRefusal::Standby(new.worker).into());
+    }
     state.check_not_revoked_or_forgotten(new.worker)?;
     let previous = state.workers.get(&new.worker).map(Arc::clone);
     if let Some(worker) = &previous
@@ -116,12 +119,20 @@ fn within_limits(state: &State, new: &Registration, is_new: bool) -> Result<(), 
 }
 
 /// Records that no process from the worker's earlier epochs is running, and requeues those jobs.
+///
+/// A disconnected worker confirms that it is ready for a cluster that has lost entries, and may then reconnect.
 pub(crate) fn confirm(
     state: &mut State,
     events: &mut Events,
     id: WorkerId,
     epoch: Epoch,
 ) -> Answer {
+    if state.level.supports(Feature::Takeovers)
+        && state.run_holder(id, epoch)?.status == WorkerStatus::Dead
+    {
+        state.change_worker(id, |worker| worker.is_confirmed = true);
+        return Ok(Reply::Ok);
+    }
     if state.live_worker(id, epoch)?.is_confirmed {
         return Ok(Reply::Ok);
     }
@@ -220,7 +231,7 @@ pub(crate) fn end_all(state: &mut State, events: &mut Events) {
     for id in live.map(|worker| worker.id).collect::<Vec<_>>() {
         end_epoch(state, events, id, WorkerStatus::Dead);
     }
-    // Disconnected runs may still be running, so they stay. But their workers have to register again.
+    // Disconnected runs may still be running, so they stay. But their workers have to confirm again.
     let holders = state.workers.values().filter(|worker| !worker.runs.is_empty());
     for id in holders.map(|worker| worker.id).collect::<Vec<_>>() {
         state.change_worker(id, |worker| worker.is_confirmed = false);

@@ -1,9 +1,11 @@
-//! Invites, admits and removes replicas.
+//! Invites, admits and removes replicas, and records their roles.
 
-use crate::change::remote_workers;
+use crate::change::{lease, remote_workers};
+use crate::record::bounds::at_most;
 use crate::record::{
-    Answer, Events, Invitation, Joiner, Level, MembersChange, MembersRefusal, RemoteWorkerRefusal,
-    Reply, SharedSecretKind, SharedSecretLines, Timestamp, TokenHash, WorkerId, limits,
+    Answer, Events, Feature, Invitation, Joiner, Level, MemberRole, MembersChange, MembersRefusal,
+    Refusal, RemoteWorkerRefusal, Reply, SharedSecretKind, SharedSecretLines, Timestamp, TokenHash,
+    WorkerId, WorkerStatus, limits,
 };
 use crate::state::State;
 
@@ -16,13 +18,51 @@ pub(crate) fn apply(state: &mut State, events: &mut Events, change: MembersChang
         MembersChange::Join { hash, replica, disk, newest_level } => {
             let joiner = Joiner { replica, disk, newest_level, at: state.now };
             join(state, hash, joiner)?;
+            if state.level.supports(Feature::Takeovers)
+                && make_room_for_role(state, replica).is_ok()
+            {
+                state.members.roles.entry(replica).or_insert(MemberRole::Voter);
+            }
         }
         MembersChange::Remove { replica } => remove(state, events, replica),
         MembersChange::Lead { replica } => state.check_not_removed(replica)?,
         MembersChange::RevokeInvitation { hash } => revoke_invitation(state, hash),
         MembersChange::RotateAuthority => {}
+        MembersChange::Assign { replica, role } => return assign(state, events, replica, role),
+        MembersChange::Forget { replica } => {
+            let is_gone = state.workers.get(&replica).is_some_and(|it| {
+                it.remote.is_none() && it.status != WorkerStatus::Running && it.runs.is_empty()
+            });
+            if is_gone {
+                remote_workers::forget(state, events, replica);
+            }
+        }
     }
     Ok(Reply::Ok)
+}
+
+fn assign(state: &mut State, events: &mut Events, replica: WorkerId, role: MemberRole) -> Answer {
+    state.check_not_removed(replica)?;
+    make_room_for_role(state, replica)?;
+    let was_leaving = state.members.roles.insert(replica, role) == Some(MemberRole::Leaving);
+    let worker = state.workers.get(&replica).filter(|it| it.remote.is_none());
+    match (worker.map(|it| it.draining.is_some()), role == MemberRole::Leaving) {
+        (Some(false), true) => lease::drain(state, events, replica, None),
+        (Some(true), false) if was_leaving => lease::resume(state, events, replica),
+        (Some(_) | None, _) => Ok(Reply::Ok),
+    }
+}
+
+/// Drops the records of voters from a full table. A replica without a record is treated as a voter.
+fn make_room_for_role(state: &mut State, replica: WorkerId) -> Result<(), Refusal> {
+    let roles = &mut state.members.roles;
+    if roles.contains_key(&replica) {
+        return Ok(());
+    }
+    if roles.len() >= limits::MEMBER_ROLES_MAX {
+        roles.retain(|_, role| *role != MemberRole::Voter);
+    }
+    at_most("number of standbys and leaving replicas", roles.len() + 1, limits::MEMBER_ROLES_MAX)
 }
 
 fn invite(state: &mut State, hash: TokenHash, expires_at: Timestamp) -> Result<(), MembersRefusal> {
@@ -103,6 +143,7 @@ fn remove(state: &mut State, events: &mut Events, replica: WorkerId) {
         removed.pop_front();
     }
     removed.push_back(replica);
+    state.members.roles.remove(&replica);
     for kind in [SharedSecretKind::Cluster, SharedSecretKind::Worker] {
         state.replace_lines(SharedSecretLines { replica, kind, ids: [].into() });
     }

@@ -11,7 +11,7 @@ use crate::state::{Members, State};
 pub(crate) fn reset_after_recovery(state: &mut State, events: &mut Events) -> Reply {
     lease::end_all(state, events);
     remote_workers::reset_after_recovery(state);
-    // Removed ids, invitations and the replicas' files belonged to the previous cluster.
+    // Roles, removed ids, invitations and the replicas' files belonged to the previous cluster.
     state.members = Members::default();
     state.credentials.lines.clear();
     state.last_lease = LeaseId(skip_ahead(state.last_lease.0));

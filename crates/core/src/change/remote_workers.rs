@@ -149,7 +149,7 @@ pub(crate) fn forget_absent(state: &mut State, events: &mut Events) {
 
 /// Removes a stopped or dead worker, and cancels the queued jobs that are pinned to it. Blocked ones are canceled
 /// at their release.
-fn forget(state: &mut State, events: &mut Events, id: WorkerId) {
+pub(crate) fn forget(state: &mut State, events: &mut Events, id: WorkerId) {
     let Some(worker) = state.take_worker(id) else { return };
     for job in state.index.pinned_to(id).collect::<Vec<_>>() {
         if state.jobs.get(&job).is_some_and(|job| job.is_claimable())

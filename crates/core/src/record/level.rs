@@ -34,6 +34,9 @@ pub enum Feature {
 
     /// Every job records its encoding, and applications have larger parameters and results.
     LargeValues,
+
+    /// The state has the role of each replica, and a worker keeps its runs through a restore or repair.
+    Takeovers,
 }
 
 impl Feature {
@@ -44,6 +47,7 @@ impl Feature {
             | Self::HeldJobs
             | Self::LastingWork
             | Self::PeriodOutcomes
+            | Self::Takeovers
             | Self::LargeValues => Level(10),
         }
     }

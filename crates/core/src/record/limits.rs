@@ -247,6 +247,9 @@ pub const INVITATIONS_MAX: usize = 64;
 /// The number of removed replicas to remember, so that they cannot rejoin under their old ids.
 pub const REPLICAS_REMOVED_MAX: usize = 1_024;
 
+/// The number of replicas with a recorded role. It is far above the number of members, because a failed join leaves one.
+pub const MEMBER_ROLES_MAX: usize = 1_024;
+
 /// The longest description of a token.
 pub const DESCRIPTION_BYTES_MAX: usize = 256;
 

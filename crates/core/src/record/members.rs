@@ -1,8 +1,8 @@
-//! Replica invitations and removals.
+//! The roles, invitations and removals of replicas.
 //!
-//! Raft's membership is stored in the log itself, and not here. This module holds the facts that it must be
-//! consistent with: invitations, each used by at most one disk, and removed replicas, whose ids are never
-//! reused.
+//! Raft's membership is stored in the log itself, and not here. This module holds the facts that the leader makes it
+//! follow: the role that each replica should have, invitations, each used by at most one disk, and removed replicas,
+//! whose ids are never reused.
 
 use thiserror::Error;
 
@@ -38,6 +38,22 @@ pub enum MembersChange {
     },
     /// Requests a rotation of the certificate authority. The log only records the request.
     RotateAuthority,
+    /// Sets the role that a replica should have. The worker of a leaving replica is drained.
+    Assign { replica: WorkerId, role: MemberRole },
+    /// Drops the worker of a replica that a restore or repair has left behind, unless it is alive or has runs. The id
+    /// can be used again.
+    Forget { replica: WorkerId },
+}
+
+/// The place that a replica should have in its cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum MemberRole {
+    /// It votes once it has caught up.
+    Voter,
+    /// It gets the data, never votes and runs no jobs.
+    Standby,
+    /// It is removed once its jobs have finished.
+    Leaving,
 }
 
 /// An invitation for one new replica.
@@ -128,4 +144,8 @@ pub enum MembersRefusal {
         /// The newest level that the replica supports.
         newest_level: Level,
     },
+    #[error(
+        "replica {0} is a standby, which runs no jobs; to make it a voter, move it to cluster.peers on every host"
+    )]
+    Standby(WorkerId),
 }

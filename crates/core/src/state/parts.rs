@@ -6,9 +6,10 @@ use std::sync::Arc;
 use crate::record::{
     ActionConfig, ActionName, Alarm, Backfill, Bucket, Calendar, Consequence, Cron, DeclaredAction,
     DeclaredRule, FailureGroup, Generation, Health, Invitation, Job, JobId, LastRevision, LeaseId,
-    Level, Loan, Maintenance, NumberedChild, QueuePause, RemovedWork, RemovedWorker, Reservation,
-    SecretKey, SetName, Settings, SharedSecretLines, StoredSecret, Storm, Subject, SubjectId,
-    SubjectName, TeamAccount, TimeJump, Timestamp, Token, Worker, WorkerId, WorkerInvitation,
+    Level, Loan, Maintenance, MemberRole, NumberedChild, QueuePause, RemovedWork, RemovedWorker,
+    Reservation, SecretKey, SetName, Settings, SharedSecretLines, StoredSecret, Storm, Subject,
+    SubjectId, SubjectName, TeamAccount, TimeJump, Timestamp, Token, Worker, WorkerId,
+    WorkerInvitation,
 };
 use crate::state::child_numbers::ChildNumbers;
 use crate::state::holds::Holds;
@@ -88,6 +89,7 @@ pub struct Parts {
     pub secret_key: Option<SecretKey>,
     /// See [`State::secrets_revision`].
     pub secrets_revision: u64,
+    pub member_roles: BTreeMap<WorkerId, MemberRole>,
     /// The invitations for replicas.
     pub invitations: Vec<Invitation>,
     /// The removed replicas, oldest first.
@@ -194,6 +196,7 @@ impl State {
             secrets: self.secrets().map(Arc::clone).collect(),
             secret_key: self.secrets.key.clone(),
             secrets_revision: self.secrets.revision,
+            member_roles: self.members.roles.clone(),
             invitations: self.invitations().cloned().collect(),
             removed: self.members.removed.iter().copied().collect(),
             worker_invitations: self.remote_workers.invitations.values().cloned().collect(),
@@ -244,7 +247,7 @@ impl State {
             is_closed: parts.is_closed,
             credentials: Credentials::from_parts(parts.retired_credentials, parts.shared_secrets),
             secrets: Secrets::from_parts(parts.secrets, parts.secret_key, parts.secrets_revision),
-            members: Members::from_parts(parts.invitations, parts.removed),
+            members: Members::from_parts(parts.member_roles, parts.invitations, parts.removed),
             paused: parts.paused.into_iter().collect(),
             maintenances: Maintenances::new(parts.maintenances),
             queue: Queue::at(parts.level),

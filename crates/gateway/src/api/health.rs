@@ -23,14 +23,33 @@ fn local_health(status: &ClusterStatus) -> String {
     summarize(no_leader.iter().chain(&status.warnings))
 }
 
-/// Joins the warnings. Rejected remote workers and missing peers are left out, because they are not the replica's
-/// fault.
+/// Joins the warnings. Rejected remote workers, missing peers and a second cluster are left out, because they are not the
+/// replica's fault.
 fn summarize<'a>(warnings: impl Iterator<Item = &'a Warning>) -> String {
     let problems = warnings.filter(|warning| {
-        !matches!(warning.kind, WarningKind::RefusedWorker | WarningKind::PeerList)
+        !matches!(
+            warning.kind,
+            WarningKind::RefusedWorker | WarningKind::PeerList | WarningKind::RivalCluster
+        )
     });
     let problems: Vec<_> = problems.map(|warning| warning.text.as_str()).collect();
     if problems.is_empty() { HEALTHY.to_owned() } else { problems.join("; ") }
+}
+
+/// Returns whether a takeover by a member would be complete, if it is a standby about which that is known.
+pub(crate) fn can_take_over(member: &MemberStatus) -> Option<bool> {
+    if !member.is_standby {
+        return None;
+    }
+    if !member.is_reachable? {
+        return Some(false);
+    }
+    let own = member.condition.as_ref()?;
+    Some(
+        member.lag? <= crate::limits::LAG_WARNING_THRESHOLD
+            && !own.lacks_output
+            && !own.lacks_secret_key,
+    )
 }
 
 /// Describes the missing leader, if this replica has none.

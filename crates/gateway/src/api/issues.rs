@@ -60,7 +60,7 @@ const fn name(kind: WarningKind) -> &'static str {
         WarningKind::Memory => "memory",
         WarningKind::Certificate => "certificate",
         WarningKind::RefusedWorker => "refused_worker",
-        WarningKind::PeerList | WarningKind::Other => "replica",
+        WarningKind::PeerList | WarningKind::RivalCluster | WarningKind::Other => "replica",
     }
 }
 

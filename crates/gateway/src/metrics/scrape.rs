@@ -84,6 +84,8 @@ fn raft(page: &mut Page, status: &ClusterStatus, measures: &RaftStats) {
     page.one("stint_raft_leader_silence_seconds", silence);
     page.one("stint_raft_term", number(status.term));
     page.one("stint_raft_voters", number(voters));
+    let has_rival = status.warnings.iter().any(|it| it.kind == WarningKind::RivalCluster);
+    page.one("stint_second_cluster", flag(has_rival));
     page.one("stint_raft_leader_changes", number(measures.leader_changes));
     page.by("stint_raft_member_lag_entries", "member", lags);
     page.by("stint_raft_member_reachable", "member", reachable);
@@ -136,6 +138,7 @@ fn cluster(page: &mut Page, state: &State, now: Timestamp, jobs: &mut Jobs) {
     let counts = due.iter().map(|(action, (count, _))| (action.clone(), *count));
     page.by("stint_jobs_due", "action", counts);
     page.by("stint_jobs_due_age_seconds", "action", ages);
+    page.one("stint_restore_pending", if state.restore().is_some() { 1.0 } else { 0.0 });
     let planned = state.maintenances().filter(|it| !it.is_restore());
     let held = planned.flat_map(|it| state.held_counts(it));
     let held: BTreeMap<_, _> =

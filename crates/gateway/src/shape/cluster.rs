@@ -43,6 +43,8 @@ pub(crate) fn cluster(view: ClusterView) -> v0::GetClusterStatusResponse {
                 id: member.id.to_string(),
                 is_voter: member.is_voter,
                 is_standby: member.is_standby,
+                is_fetching_output: member.condition.as_ref().is_some_and(|it| it.lacks_output),
+                can_take_over: health::can_take_over(&member),
                 is_leader: status.leader == Some(member.id),
                 is_reachable: member.is_reachable,
                 lag: member.lag,

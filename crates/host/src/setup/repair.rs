@@ -1,6 +1,8 @@
 //! `stint repair`: makes a surviving replica the only member after a majority is lost, restores damaged state
 //! from a peer, or skips a log entry.
 
+mod rehearsal;
+
 use std::fmt::Write as _;
 use std::fs;
 use std::io::{self, BufRead as _};
@@ -9,14 +11,14 @@ use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, bail};
-use stint_consensus::{EntryToSkip, RecoverConfig, Recovered, SurvivorInfo};
+use stint_consensus::{EntryToSkip, RecoverConfig, Recovered, RepairContacts, SurvivorInfo};
 use stint_console::args::recovery::Repair;
 use stint_console::exit::Exit;
 use stint_console::print;
 use stint_console::runtime;
 use stint_core::Timestamp;
 use stint_server::Certificates;
-use stint_server::config::Config;
+use stint_server::config::{Config, PeersConfig};
 use stint_server::setup::init::describe_replica;
 use stint_server::setup::ownership;
 use stint_storage::{Identity, Store};
@@ -25,6 +27,9 @@ use stint_storage::{Identity, Store};
 pub(crate) fn run(args: &Repair) -> anyhow::Result<Exit> {
     let config = Config::load(&crate::layers(&args.layered)?)?;
     let dir = config.data_dir.as_path();
+    if args.rehearse {
+        return rehearsal::run(&config, args.copy_to.as_deref());
+    }
     if !args.look {
         ownership::check_owner(dir)?;
     }
@@ -45,22 +50,42 @@ pub(crate) fn run(args: &Repair) -> anyhow::Result<Exit> {
     if let Some(newer) = newer {
         bail!("{newer} has newer entries: repair that one instead. Nothing was changed");
     }
+    check_needs_repair(&config, &own)?;
     print::text(&data_loss_warning(&own))?;
     if !is_confirmed(args.confirm, &own)? {
         bail!("nothing was changed");
     }
+    if args.confirm.is_none() {
+        // The prompt may have waited for a long time.
+        check_needs_repair(&config, &own)?;
+    }
     let copy = copy_data_dir(dir, args.copy_to.as_deref())?;
     stint_consensus::repair(dir, config.id, &config.member, now())
         .with_context(|| format!("{}: repair failed", dir.display()))?;
+    let rejoin = if config.peers.is_some() {
+        "start them, and they join"
+    } else {
+        "join new ones (stint cluster invite)"
+    };
     print::note(&format!(
         "replica {} is now the only member of its cluster; a copy of its previous data is in \
          {}. Start it with: stint serve --config {}. The lost replicas must not return with \
-         their old data: wipe them and join new ones (stint cluster invite)",
+         their old data: move it away, and {rejoin}",
         config.id,
         copy.display(),
         args.layered.config.display()
     ));
     Ok(Exit::Done)
+}
+
+fn check_needs_repair(config: &Config, own: &SurvivorInfo) -> anyhow::Result<()> {
+    let contacts = RepairContacts {
+        peer_tls: Certificates::load(config)?.peers,
+        list: config.peers.as_ref().map(PeersConfig::read_list).transpose()?,
+        network: None,
+    };
+    runtime::block_on(stint_consensus::check_needs_repair(own, contacts))?
+        .context("nothing was changed")
 }
 
 pub(crate) fn check_identity(config: &Config, found: Identity) -> anyhow::Result<()> {
@@ -208,7 +233,7 @@ fn data_loss_warning(own: &SurvivorInfo) -> String {
          What may be lost: anything that the others committed after entry {}, including accepted jobs and \
          their results. There is no way to tell whether they committed anything.\n\
          What is kept: all entries up to {}, including {} that may never have been committed.\n\
-         All running jobs lose their workers and run again, unless their action forbids it. Runs that \
+         Unfinished jobs that may have run are held until you release them. Runs that \
          continue elsewhere are not fenced. If several replicas survive, repair only the newest \
          (--look, --also).\n\n",
         own.voters(),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
-use stint_consensus::{FormationRecord, Member};
+use stint_consensus::{FormationRecord, Member, PeerList};
 use stint_core::{TokenHash, WorkerId};
 use stint_credentials::Secret;
 use stint_program::usage::Usage;
@@ -62,6 +62,11 @@ impl PeersConfig {
         let peer_address =
             self.own_address().or(self.addresses.first()).cloned().unwrap_or_default();
         Member { client_address: self.client_address(&peer_address), peer_address }
+    }
+
+    /// Returns the lists with their secret.
+    pub fn read_list(&self) -> Result<PeerList, Usage> {
+        Ok(PeerList::new(self.addresses.clone(), self.standbys.clone(), self.read_secret()?))
     }
 
     pub(crate) fn read_secret(&self) -> Result<SharedSecret, Usage> {

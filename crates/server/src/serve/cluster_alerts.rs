@@ -27,7 +27,7 @@ mod schedules;
 /// Why the leader's last report could not be committed.
 type CommitError = RefCell<Option<String>>;
 
-/// Runs the alert tasks for the lifetime of the replica. `sender` is `None` on a replica without a worker.
+/// Runs the alert tasks for the lifetime of the replica. `sender` is `None` on a replica whose worker is disabled.
 pub(crate) async fn run(
     replica: Replica,
     sender: Option<DirectSender>,

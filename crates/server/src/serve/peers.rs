@@ -36,11 +36,7 @@ impl Peering {
         let Some(peers) = &config.peers else { return Ok(None) };
         Ok(Some(Self {
             layers: layers.clone(),
-            list: PeerList::new(
-                peers.addresses.clone(),
-                peers.standbys.clone(),
-                peers.read_secret()?,
-            ),
+            list: peers.read_list()?,
             config: watch::Sender::new(peers.clone()),
             initial_members: config.initial_members.clone(),
         }))
@@ -72,7 +68,8 @@ impl Peering {
         }
     }
 
-    /// Returns whether this replica is a standby. One that has taken over votes, and runs jobs.
+    /// Returns whether this replica starts as a standby. One that has taken over votes, and runs jobs. If only this host
+    /// lists it as a peer, the cluster refuses its worker.
     pub(super) fn is_standby(&self, replica: &Replica) -> bool {
         let config = self.config.borrow();
         config.own_address().is_some_and(|own| config.standbys.contains(own))

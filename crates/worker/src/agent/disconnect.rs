@@ -3,18 +3,23 @@
 //! A worker without such runs ends its epoch when the lease expires. A worker with such runs kills only the others,
 //! stays in its epoch, and asks to reconnect. The guardians enforce the timeouts, so a worker that is frozen or
 //! killed meanwhile cannot extend them. Exit statuses are kept until the cluster accepts or refuses the worker.
+//!
+//! A restored or repaired cluster refuses the reconnect, because it may have lost entries that the worker has acted on.
+//! The worker then confirms its epoch again, and undoes those: it fetches all declarations, and reports the runs that only
+//! the cluster still has as lost. The runs that only the worker has were killed by the resync.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use stint_core::{Epoch, Exit, ExitCause, Finished, LeaseId, Previous};
+use stint_core::{Command, Epoch, Exit, ExitCause, Finished, Job, LeaseId, Previous};
 use stint_guardian::Boottime;
 use tokio::time::Instant;
 
 use super::Agent;
 use super::claim_count::ClaimCount;
 use super::phase::Phase;
+use super::proposals::Proposal;
 use crate::config::Config;
 use crate::host::proc::RunId;
 
@@ -27,6 +32,10 @@ pub(super) struct Disconnects {
     killed: BTreeSet<LeaseId>,
     /// Lost runs that are reported as soon as none of their processes is left.
     lost: Vec<RunId>,
+    /// The runs with a timeout that the last resync has listed, although their results were delivered.
+    pub(super) delivered: Vec<RunId>,
+    /// Whether the cluster has lost entries in this epoch, and so maybe those results.
+    has_cluster_recovered: bool,
     /// The persisted claim count, with which a remote worker proves that its earlier runs have ended. `None`
     /// for a replica's worker.
     pub(super) claims: Option<Arc<ClaimCount>>,
@@ -46,6 +55,8 @@ impl Disconnects {
             surviving: BTreeMap::new(),
             killed: BTreeSet::new(),
             lost: Vec::new(),
+            delivered: Vec::new(),
+            has_cluster_recovered: false,
             claims: is_remote.then(|| ClaimCount::open(config)),
         }
     }
@@ -70,6 +81,8 @@ impl Disconnects {
         self.surviving.clear();
         self.killed.clear();
         self.lost.clear();
+        self.delivered.clear();
+        self.has_cluster_recovered = false;
     }
 
     /// Returns whether all lost runs have been reported.
@@ -138,6 +151,38 @@ impl Agent {
         }
     }
 
+    /// Asks a cluster that has refused a reconnect whether it has lost entries. A refusal ends the epoch.
+    pub(super) fn confirm_again(&mut self, epoch: Epoch) {
+        if !std::mem::replace(&mut self.in_flight.is_epoch_change, true) {
+            self.propose(
+                Ok(()),
+                Proposal::ConfirmAgain,
+                Command::Confirm { worker: self.me, epoch },
+            );
+        }
+    }
+
+    /// Prepares to reconnect to a cluster that has lost entries, and reuses their catalog numbers.
+    pub(super) fn on_confirmed_again(&mut self) {
+        tracing::warn!(
+            "the cluster was restored or repaired; reconnecting with the surviving runs"
+        );
+        self.disconnects.has_cluster_recovered = true;
+        self.declared.reset();
+        self.renewal.at = Instant::now();
+    }
+
+    /// Notes a run that a resync lists again, if the worker is done with it.
+    pub(super) fn note_if_delivered(&mut self, job: &Job) {
+        let Some(run) = job.running_attempt().filter(|_| !job.is_prefetched()) else { return };
+        let is_ours = run.worker == self.me && Some(run.epoch) == self.phase.epoch();
+        let is_known = self.disconnects.surviving.contains_key(&run.lease)
+            || self.inventory.job(run.lease).is_some();
+        if is_ours && !is_known && run.traits.disconnect_timeout.is_some() {
+            self.disconnects.delivered.push(RunId { lease: run.lease, job: job.id });
+        }
+    }
+
     /// Ends the runs without a guardian whose timeout has passed, and reports lost runs that are gone.
     pub(super) fn enforce_timeouts(&mut self, now: Instant) {
         if matches!(self.phase, Phase::Disconnected(_)) {
@@ -149,6 +194,9 @@ impl Agent {
             {
                 self.kill_expired(lease);
             }
+        }
+        if self.disconnects.has_cluster_recovered {
+            self.disconnects.lost.append(&mut self.disconnects.delivered);
         }
         // The report lets another worker start the job at once.
         for run_id in

@@ -17,8 +17,14 @@ use crate::limits::RENEWAL_TRIES_PER_LEASE;
 pub(super) enum Proposal {
     Register,
     Confirm,
-    Renew { sent: Boottime },
-    Reconnect { sent: Boottime },
+    /// A confirmation by a disconnected worker.
+    ConfirmAgain,
+    Renew {
+        sent: Boottime,
+    },
+    Reconnect {
+        sent: Boottime,
+    },
     Claim,
     Finish(Vec<Finished>),
     Offer,
@@ -90,7 +96,11 @@ impl Agent {
         self.cluster().host().and_then(Host::disk_hangs_for).is_some_and(|hangs| match proposal {
             Proposal::Register | Proposal::Claim => true,
             Proposal::Renew { .. } | Proposal::Reconnect { .. } => hangs >= self.config.ttl,
-            Proposal::Confirm | Proposal::Finish(_) | Proposal::Offer | Proposal::Leave => false,
+            Proposal::Confirm
+            | Proposal::ConfirmAgain
+            | Proposal::Finish(_)
+            | Proposal::Offer
+            | Proposal::Leave => false,
         })
     }
 
@@ -100,7 +110,7 @@ impl Agent {
             return;
         }
         match answer.proposal {
-            Proposal::Register | Proposal::Confirm | Proposal::Leave => {
+            Proposal::Register | Proposal::Confirm | Proposal::ConfirmAgain | Proposal::Leave => {
                 self.in_flight.is_epoch_change = false;
             }
             Proposal::Renew { .. } | Proposal::Reconnect { .. } => self.in_flight.renewals -= 1,
@@ -117,7 +127,10 @@ impl Agent {
             // The cluster has declared the worker dead. Only the answer to a reconnect says whether that is final.
             Ok(Err(refusal @ Refusal::StaleEpoch { .. }))
                 if self.outlives_lease()
-                    && !matches!(answer.proposal, Proposal::Reconnect { .. } | Proposal::Leave) =>
+                    && !matches!(
+                        answer.proposal,
+                        Proposal::Reconnect { .. } | Proposal::ConfirmAgain | Proposal::Leave
+                    ) =>
             {
                 self.on_failed(answer.proposal, &Error::Unavailable(refusal.to_string()));
             }
@@ -140,6 +153,7 @@ impl Agent {
                     self.phase = Phase::Active(epoch);
                 }
             }
+            Proposal::ConfirmAgain => self.on_confirmed_again(),
             Proposal::Renew { sent } => {
                 let latency = self.context.lease.now().since(sent);
                 self.load.admission.renewed(latency, renewal_wait(self.config.ttl));
@@ -176,6 +190,9 @@ impl Agent {
         match (proposal, refusal) {
             (Proposal::Register, _) => self.on_registration_refused(refusal),
             (Proposal::Leave, _) => self.on_left(),
+            (Proposal::Reconnect { .. }, Refusal::StaleEpoch { epoch, .. }) => {
+                self.confirm_again(*epoch);
+            }
             (Proposal::Claim, Refusal::NotConfirmed(_)) => {
                 self.phase = self.phase.epoch().map_or(self.phase, Phase::Registered);
             }
@@ -185,6 +202,7 @@ impl Agent {
             }
             (
                 Proposal::Confirm
+                | Proposal::ConfirmAgain
                 | Proposal::Renew { .. }
                 | Proposal::Reconnect { .. }
                 | Proposal::Claim
@@ -216,7 +234,7 @@ impl Agent {
             Proposal::Finish(runs) => self.inventory.requeue(runs),
             Proposal::Offer => self.pending_offer.on_result(false),
             Proposal::Claim => self.stop_counting_jobs(now),
-            Proposal::Register | Proposal::Confirm | Proposal::Leave => {}
+            Proposal::Register | Proposal::Confirm | Proposal::ConfirmAgain | Proposal::Leave => {}
         }
         self.paused_until = now.checked_add(self.backoff.take());
     }

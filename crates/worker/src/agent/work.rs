@@ -87,6 +87,7 @@ impl Agent {
                     }
                 } else {
                     self.watch_adopted(&job);
+                    self.note_if_delivered(&job);
                 }
             }
             Update::Canceled(lease) => {
@@ -111,6 +112,7 @@ impl Agent {
         self.stop_counting_jobs(Instant::now());
         self.series.end_all(Instant::now());
         self.declared.invalidate();
+        self.disconnects.delivered.clear();
         if self.phase.epoch() != Some(epoch) {
             return;
         }

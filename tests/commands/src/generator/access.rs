@@ -1,9 +1,9 @@
 //! Generates tokens, stored secrets and membership changes.
 
 use stint_core::{
-    Ciphertext, Command, GRANTS_MAX, Grants, Level, MembersChange, NewToken, Role, SecretId,
-    SecretKey, SecretsChange, SharedSecretKind, SharedSecretLines, Timestamp, Token, TokenId,
-    WrappedKey, limits,
+    Ciphertext, Command, GRANTS_MAX, Grants, Level, MemberRole, MembersChange, NewToken, Role,
+    SecretId, SecretKey, SecretsChange, SharedSecretKind, SharedSecretLines, Timestamp, Token,
+    TokenId, WrappedKey, limits,
 };
 
 use super::Generator;
@@ -113,7 +113,8 @@ impl Generator<'_> {
         // Only some of these replicas have a worker.
         let replica = worker_id(3 + self.below(6));
         let hash = self.secret(3);
-        let change = match self.below(16) {
+        let has_roles = self.state().level().supports(stint_core::Feature::Takeovers);
+        let change = match self.below(if has_roles { 20 } else { 16 }) {
             0..5 => {
                 let known = self.state().invitations().find(|one| one.hash == hash);
                 let span = if self.is_faulty(8) { 1 << 40 } else { self.span().as_ms() };
@@ -136,6 +137,12 @@ impl Generator<'_> {
             12 => MembersChange::Lead { replica },
             13 => MembersChange::RevokeInvitation { hash },
             14 => MembersChange::RotateAuthority,
+            16..19 => {
+                let role =
+                    self.one_of(&[MemberRole::Voter, MemberRole::Standby, MemberRole::Leaving]);
+                MembersChange::Assign { replica, role }
+            }
+            19 => MembersChange::Forget { replica },
             _ => {
                 self.cluster.back_up_and_restore();
                 self.propose(Command::ResetAfterRecovery);

@@ -6,7 +6,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use stint_consensus::{
-    Config, FormationConfig, LogRetention, Memory, PeerList, Replica, Timing, WallClock,
+    Config, FormationConfig, LogRetention, Memory, PeerList, RepairContacts, Replica, Timing,
+    WallClock,
 };
 use stint_core::{Command, Timestamp, WorkerId};
 use stint_storage::Store;
@@ -50,7 +51,13 @@ impl Host {
     async fn repair(&self) -> HostResult {
         let dir = self.disk.dir();
         let survivor = stint_consensus::examine(&dir)?;
-        // CHECK
+        let listener = net::peer_listener(PEER_PORT, self.name, &self.trace).await?;
+        let (list, network) = (Some(self.list.clone()), listener.network());
+        stint_consensus::check_needs_repair(
+            &survivor,
+            RepairContacts { peer_tls: None, list, network },
+        )
+        .await?;
         let id = WorkerId::new(survivor.identity.replica).ok_or("the ID is invalid")?;
         let now = Timestamp::from_ms(EPOCH_MS).plus(trace::now().into());
         stint_consensus::repair(&dir, id, &member(self.name), now)?;

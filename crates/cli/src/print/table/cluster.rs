@@ -53,7 +53,8 @@ pub(in crate::print) fn cluster(view: &ClusterView) -> String {
         ]);
     }
     let leader = if status.leader.is_empty() { "none" } else { &status.leader };
-    let tolerance = tolerance(status);
+    let tolerance =
+        tolerance(status) + &status.members.iter().filter_map(takeover).collect::<String>();
     problems.extend(status.cluster_warnings.iter().map(|warning| plain(warning)));
     let problems: Vec<_> = problems.iter().map(|line| format!("\n{line}")).collect();
     format!(
@@ -82,6 +83,16 @@ fn tolerance(status: &v0::GetClusterStatusResponse) -> String {
         Some(1) => "\n1 more replica may fail".to_owned(),
         Some(count) => format!("\n{count} more replicas may fail"),
     }
+}
+
+/// Formats the line that says whether a standby is ready.
+fn takeover(member: &v0::Member) -> Option<String> {
+    let outcome = match (member.can_take_over?, member.lag) {
+        (true, Some(lag @ 1..)) => format!("complete, except for its lag of {lag}"),
+        (true, _) => "complete".to_owned(),
+        (false, _) => "incomplete".to_owned(),
+    };
+    Some(format!("\na takeover by standby {} would be {outcome}", plain(&member.id)))
 }
 
 /// Formats the job totals and one line for each recent sample.

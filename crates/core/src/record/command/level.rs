@@ -1,7 +1,8 @@
 //! The commands that need a feature level above the floor.
 
 use crate::record::{
-    ActionOffer, BackfillChange, Bulk, Command, DeclaredChange, Feature, NewJob, ValueRules,
+    ActionOffer, BackfillChange, Bulk, Command, DeclaredChange, Feature, MembersChange, NewJob,
+    ValueRules,
 };
 
 impl Command {
@@ -13,6 +14,11 @@ impl Command {
         }
         if let Self::ReportWaits(_) = self {
             return Some(Feature::StoredWaits);
+        }
+        if let Self::Members(change) = self
+            && let MembersChange::Assign { .. } | MembersChange::Forget { .. } = **change
+        {
+            return Some(Feature::Takeovers);
         }
         if let Self::Backfill(change) = self
             && let BackfillChange::Dismiss { from, to, .. } = **change

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use stint_core::{
     ActionOffer, Command, DISCONNECT_TIMEOUT_MAX, DISCONNECT_TIMEOUT_PINNED, Disconnect, Epoch,
-    JobId, Previous, Refusal, Registration, Span, Status, limits,
+    JobId, Level, NewMaintenance, Previous, Refusal, Registration, Span, Status, limits,
 };
 
 use super::cluster::{ACTION, Cluster, job, worker};
@@ -125,7 +125,7 @@ fn later_epochs_cannot_vouch_for_an_inherited_run() {
 }
 
 #[test]
-fn after_a_repair_a_run_is_kept_but_cannot_reconnect() {
+fn after_a_repair_a_run_cannot_reconnect_unconfirmed() {
     let mut cluster = Cluster::with_timeout(HOUR);
     let (id, epoch) = (cluster.start_where(1, ""), cluster.epoch(1));
     cluster.ok(Command::ResetAfterRecovery);
@@ -134,6 +134,32 @@ fn after_a_repair_a_run_is_kept_but_cannot_reconnect() {
     assert!(cluster.apply(reconnect).reply.is_err());
     cluster.restart(HOUR, Previous { epoch, ..Previous::default() });
     assert_eq!(cluster.live(id).status, Status::Waiting);
+}
+
+#[test]
+fn after_a_repair_a_worker_confirms_to_reconnect() {
+    let mut cluster = Cluster::with_timeout(HOUR);
+    cluster.ok(Command::RaiseLevel { to: Level::NEWEST });
+    let (id, epoch) = (cluster.start_where(1, ""), cluster.epoch(1));
+    cluster.ok(Command::ResetAfterRecovery);
+    cluster.ok(Command::Confirm { worker: worker(1), epoch });
+    cluster.ok(Command::Disconnect(Disconnect::Reconnect { worker: worker(1), epoch }));
+    cluster.check();
+    assert_eq!(cluster.live(id).status, Status::Running);
+}
+
+#[test]
+fn a_run_that_is_lost_after_a_repair_is_held() {
+    let mut cluster = Cluster::with_timeout(HOUR);
+    cluster.ok(Command::RaiseLevel { to: Level::NEWEST });
+    let (id, epoch) = (cluster.start_where(1, ""), cluster.epoch(1));
+    cluster.ok(Command::ResetAfterRecovery);
+    cluster.ok(Command::StartMaintenance(Box::new(NewMaintenance::after_restore("repair"))));
+    cluster.now_ms += 1_000;
+    cluster.restart(HOUR, Previous { epoch, ..Previous::default() });
+    assert_eq!(cluster.claim_for(1, 1), []);
+    cluster.ok(Command::EndMaintenance { id: NewMaintenance::RESTORE });
+    assert_eq!(cluster.claim_for(1, 1), [id]);
 }
 
 #[test]

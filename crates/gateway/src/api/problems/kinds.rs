@@ -16,11 +16,13 @@ pub(in crate::api) const KINDS: &[Kind] = {
     &[
         // Nothing can be committed, so the server's `outage.rs` sends this alert.
         kind(replicas::no_leader, Critical).for_teams().warn(Warn::Cluster),
+        kind(replicas::rival_cluster, Critical).warn(Warn::Cluster).alert(Alert::Cluster),
         // A deliberate cluster of one must be able to show as healthy.
         kind(replicas::single_voter, Omitted).warn(Warn::Cluster),
         kind(replicas::bare_majority, Warning).warn(Warn::Cluster),
         kind(replicas::unreachable, Warning).warn(Warn::Cluster).alert(Alert::Cluster),
         kind(replicas::lagging, Warning).warn(Warn::Cluster).alert(Alert::Cluster),
+        kind(replicas::incomplete_standbys, Warning).warn(Warn::Cluster),
         kind(replicas::versions, Warning).warn(Warn::Cluster),
         kind(replicas::clocks, Warning).warn(Warn::Cluster).alert(Alert::Cluster),
         kind(replicas::standstill, Warning).warn(Warn::Cluster),

@@ -97,6 +97,30 @@ pub(super) fn standstill<'a>(search: &'a Search<'_>) -> Vec<Problem<'a>> {
     }))
 }
 
+/// Finds a second cluster that runs the same jobs. One replica that has met it speaks for the others.
+pub(super) fn rival_cluster<'a>(search: &'a Search<'_>) -> Vec<Problem<'a>> {
+    let mut all = reported(search.status).flat_map(|(_, own)| own);
+    let problem = all.find(|it| it.kind == WarningKind::RivalCluster).map(|warning| {
+        Problem::of_cluster(warning.text.clone())
+            .titled("two clusters run the same jobs".to_owned())
+    });
+    problem.into_iter().collect()
+}
+
+/// Finds the standbys that answer, but could not take over with everything.
+pub(super) fn incomplete_standbys<'a>(search: &'a Search<'_>) -> Vec<Problem<'a>> {
+    let standbys =
+        search.status.members.iter().filter(|it| it.is_standby && it.is_reachable == Some(true));
+    of_cluster(standbys.filter_map(|member| {
+        let gap = match member.condition.as_ref()? {
+            Condition { lacks_output: true, .. } => "is still fetching job output",
+            Condition { lacks_secret_key: true, .. } => "lacks the key of the stored secrets",
+            Condition { .. } => return None,
+        };
+        Some(format!("standby {} {gap}", member.id))
+    }))
+}
+
 /// Finds differences between `cluster.peers` and the members.
 pub(super) fn peer_list<'a>(search: &'a Search<'_>) -> Vec<Problem<'a>> {
     let is_of_list = |warning: &&Warning| warning.kind == WarningKind::PeerList;
@@ -115,12 +139,14 @@ pub(super) fn peer_list<'a>(search: &'a Search<'_>) -> Vec<Problem<'a>> {
 
 pub(super) fn own_warnings<'a>(search: &'a Search<'_>) -> Vec<Problem<'a>> {
     let all = reported(search.status).flat_map(|(id, own)| own.iter().map(move |it| (id, it)));
-    let all = all.filter(|(_, it)| it.kind != WarningKind::PeerList).map(|(id, warning)| {
-        let item = move || for_cluster(format!("replica {id}: {}", warning.text));
-        Problem::new(About::Replica(id, warning.kind), item)
-            .titled(title_phrase(warning.kind).map(|phrase| format!("replica {id} {phrase}")))
-            .with_detail(|| warning.text.clone())
-    });
+    let all = all
+        .filter(|(_, it)| !matches!(it.kind, WarningKind::PeerList | WarningKind::RivalCluster))
+        .map(|(id, warning)| {
+            let item = move || for_cluster(format!("replica {id}: {}", warning.text));
+            Problem::new(About::Replica(id, warning.kind), item)
+                .titled(title_phrase(warning.kind).map(|phrase| format!("replica {id} {phrase}")))
+                .with_detail(|| warning.text.clone())
+        });
     all.collect()
 }
 
@@ -157,7 +183,7 @@ const fn title_phrase(kind: WarningKind) -> Option<&'static str> {
         WarningKind::Disk => "has a disk problem",
         WarningKind::Memory => "is low on memory",
         WarningKind::Certificate => "has an expiring certificate",
-        WarningKind::PeerList | WarningKind::Other => "has a warning",
+        WarningKind::PeerList | WarningKind::RivalCluster | WarningKind::Other => "has a warning",
         // An unauthenticated client can cause this.
         WarningKind::RefusedWorker => return None,
     })

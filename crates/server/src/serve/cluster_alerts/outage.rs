@@ -98,7 +98,15 @@ fn enqueue(replica: &Replica, alerts: &ClusterAlerts, why: Option<&str>, queues:
     // Use the system clock, because the cluster's clock needs a majority.
     let since_epoch = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
     let at = Timestamp::from_ms(u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX));
+    let is_standby = replica.status().members.iter().any(|it| it.id == me && it.is_standby);
     let (occasion, detail) = match why {
+        Some(why) if is_standby => (
+            Occasion::Failure,
+            format!(
+                "standby {me} reports: {why}. Either the voters are down, or its link to them. If they are lost for good, \
+                 stop the standby, and take over with: stint repair"
+            ),
+        ),
         Some(why) => (
             Occasion::Failure,
             format!("replica {me} reports: {why}. No job is accepted or started there"),

@@ -1,7 +1,10 @@
-//! Models invitations and removed replicas.
+//! Models roles, invitations and removed replicas.
+
+use std::collections::BTreeMap;
 
 use stint_core::{
-    Level, MembersChange, MembersRefusal, Refusal, Reply, Timestamp, TokenHash, WorkerId, limits,
+    Level, MemberRole, MembersChange, MembersRefusal, Refusal, Reply, Timestamp, TokenHash,
+    WorkerId, WorkerStatus, limits,
 };
 
 use super::{Answer, Model};
@@ -13,6 +16,7 @@ type Joiner = (WorkerId, [u8; 16], u32, u64);
 pub(crate) struct Members {
     invited: Vec<(TokenHash, Timestamp, Option<Joiner>)>,
     removed: Vec<WorkerId>,
+    pub(super) roles: BTreeMap<WorkerId, MemberRole>,
 }
 
 impl Members {
@@ -97,7 +101,27 @@ impl Model {
                 self.members.invited.retain(|one| one.0 != hash || one.2.is_some());
             }
             MembersChange::RotateAuthority => {}
+            MembersChange::Assign { replica, role } => return self.assign(replica, role),
+            MembersChange::Forget { replica } => {
+                let is_idle = self.runs_of(replica).is_empty();
+                self.workers.retain(|it| {
+                    it.id != replica || it.status == WorkerStatus::Running || !is_idle
+                });
+            }
         }
         Ok(Reply::Ok)
+    }
+
+    fn assign(&mut self, replica: WorkerId, role: MemberRole) -> Answer {
+        self.check_not_removed(replica)?;
+        let previous = self.members.roles.insert(replica, role);
+        let Some(w) = self.worker(replica) else { return Ok(Reply::Ok) };
+        if role == MemberRole::Leaving && self.workers[w].draining.is_none() {
+            self.drain(replica, None)
+        } else if role != MemberRole::Leaving && previous == Some(MemberRole::Leaving) {
+            self.resume(replica)
+        } else {
+            Ok(Reply::Ok)
+        }
     }
 }

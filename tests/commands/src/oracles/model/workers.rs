@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use stint_core::{
-    CapacityMap, Draining, Epoch, Event, Job, Refusal, Registration, Reply, Span, Status,
-    Timestamp, Worker, WorkerId, WorkerStatus, limits,
+    CapacityMap, Draining, Epoch, Event, Feature, Job, Level, MemberRole, MembersRefusal, Refusal,
+    Registration, Reply, Span, Status, Timestamp, Worker, WorkerId, WorkerStatus, limits,
 };
 
 use super::{Answer, Model, capacity_limits, over_limit};
@@ -41,6 +41,9 @@ impl Model {
 
     pub(super) fn register(&mut self, new: &Registration) -> Answer {
         self.check_not_removed(new.worker)?;
+        if self.members.roles.get(&new.worker) == Some(&MemberRole::Standby) {
+            return Err(MembersRefusal::Standby(new.worker).into());
+        }
         let previous = self.worker(new.worker).map(|w| self.workers[w].clone());
         if let Some(previous) = &previous
             && previous.status == WorkerStatus::Running
@@ -110,6 +113,13 @@ impl Model {
     }
 
     pub(super) fn confirm(&mut self, id: WorkerId, epoch: Epoch) -> Answer {
+        let holder = self.holding(id, epoch)?;
+        if Level::new(self.level).supports(Feature::Takeovers)
+            && self.workers[holder].status == WorkerStatus::Dead
+        {
+            self.workers[holder].is_confirmed = true;
+            return Ok(Reply::Ok);
+        }
         let w = self.live_worker(id, epoch)?;
         if !self.workers[w].is_confirmed {
             self.free_resurrected(id);
