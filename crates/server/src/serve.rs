@@ -258,17 +258,7 @@ async fn start(
         started => started?,
     };
     addresses::save_first(&replica, &data_dir, config.member);
-    if is_open {
-        tracing::warn!(
-            "insecure_open: anyone who can reach this replica can call it without a token, \
-             unless the cluster has one"
-        );
-    }
-    if !is_open && first_token.is_none() {
-        tracing::info!(
-            "authentication is required; the initial admin token is not configured on this replica"
-        );
-    }
+    log_access(is_open, first_token.is_some());
     let traces = config.traces.as_ref().map(Traces::start).transpose()?.unwrap_or_default();
     let dispatcher = Dispatcher::start(replica.clone());
     if let Some(url) = &config.gateway.public_url {
@@ -305,6 +295,19 @@ async fn start(
         },
         requester,
     ))
+}
+
+fn log_access(is_open: bool, has_first_token: bool) {
+    if is_open {
+        tracing::warn!(
+            "insecure_open: anyone who can reach this replica can call it without a token, \
+             unless the cluster has one"
+        );
+    } else if !has_first_token {
+        tracing::info!(
+            "authentication is required; the initial admin token is not configured on this replica"
+        );
+    }
 }
 
 /// Waits until the replica's state is current. A worker kills the runs that an outdated state does not list.

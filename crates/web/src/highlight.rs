@@ -25,6 +25,7 @@ pub fn highlight(text: &str) -> Vec<Token> {
         let kind = event.kind();
         is_header = matches!(kind, EventKind::StdTableOpen | EventKind::ArrayTableOpen)
             || is_header && kind != EventKind::Newline;
+        #[expect(clippy::wildcard_enum_match_arm, reason = "punctuation has no colour")]
         let class = match kind {
             EventKind::Comment => "comment",
             EventKind::Scalar if event.encoding().is_some() => "string",

@@ -91,12 +91,16 @@ impl Operator {
                 self.repair(name);
             }
             5 => {
-                VOTERS.into_iter().for_each(|voter| self.kill(voter));
+                for voter in VOTERS {
+                    self.kill(voter);
+                }
                 self.repair(STANDBY);
             }
             6 => {
                 self.cut(STANDBY, 1);
-                VOTERS.into_iter().for_each(|voter| self.wipe(voter));
+                for voter in VOTERS {
+                    self.wipe(voter);
+                }
                 self.pause(Duration::from_secs(5));
             }
             7 => self.cut(name, 2),
@@ -182,7 +186,9 @@ impl Operator {
     fn heal(&mut self) {
         self.note("the network", "is healed");
         self.trace.observations().firewall.rejected.clear();
-        NAMES.into_iter().for_each(|name| self.start(name));
+        for name in NAMES {
+            self.start(name);
+        }
     }
 
     fn kill(&mut self, name: Name) {

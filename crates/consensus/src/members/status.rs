@@ -150,8 +150,7 @@ pub(crate) fn of(group: &Group) -> ClusterStatus {
     let membership = metrics.membership_config.membership();
     // A joint configuration needs a majority of both voter sets, so a member of only one set cannot
     // substitute for another voter.
-    let configs = membership.get_joint_config();
-    let is_voter = |id: &u64| configs.iter().all(|voters| voters.contains(id));
+    let is_voter = |id: &u64| membership.get_joint_config().iter().all(|it| it.contains(id));
     let outage = node.outage_in(&metrics);
     let (skewed, learners) = (node.clock.skewed(node.id.get()), group.learners.lock().clone());
     let leader = metrics.current_leader.filter(|_| metrics.replication.is_none());
