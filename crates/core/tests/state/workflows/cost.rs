@@ -97,7 +97,7 @@ fn costs(level: Level, fill: Fill, count: u64) -> BTreeMap<&'static str, u64> {
 /// Measures each read that returns a job or a page.
 fn read(state: &State, job: JobId, measure: &mut impl FnMut(&'static str, &mut dyn FnMut())) {
     measure("search", &mut || assert!(state.would_get(worker(), 256).contains(&job)));
-    measure("reason", &mut || assert!(state.why_waiting(state.job(job).unwrap()).is_some()));
+    measure("reason", &mut || assert!(state.why_waiting(state.job(job).expect("a job")).is_some()));
     measure("deadline", &mut || _ = black_box(state.next_deadline()));
     measure("queues", &mut || {
         let mut waits = Waits::new(state);
@@ -111,15 +111,16 @@ fn read(state: &State, job: JobId, measure: &mut impl FnMut(&'static str, &mut d
     }
 }
 
+#[expect(clippy::disallowed_methods, reason = "Callgrind reports in files")]
 fn cost_of(operation: &mut dyn FnMut()) -> u64 {
     let Some(dumps) = std::env::var_os("STINT_COST_DUMPS") else {
         return allocation_counter::measure(operation).bytes_total;
     };
     counted_by_callgrind(operation);
-    let mut files = fs::read_dir(dumps).unwrap().map(|entry| entry.unwrap().path());
+    let mut files = fs::read_dir(dumps).expect("a directory").flatten().map(|entry| entry.path());
     let dump = files.find(|path| path.extension().is_some()).expect("a dump");
-    let text = fs::read_to_string(&dump).unwrap();
-    fs::remove_file(dump).unwrap();
+    let text = fs::read_to_string(&dump).expect("a readable dump");
+    fs::remove_file(dump).expect("a removable dump");
     text.lines().find_map(|line| line.strip_prefix("totals: ")?.parse().ok()).expect("a total")
 }
 
