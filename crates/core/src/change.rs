@@ -113,10 +113,12 @@ impl State {
             Command::Submit(job) => submit::submit(self, events, job),
             Command::SubmitAll(jobs) => batch::submit_all(self, events, jobs),
             Command::Correct { job, parameters } => correct::correct(self, events, job, parameters),
-            Command::Update { job, parameters, at, delay, replaces, key, defaulted } => {
+            Command::Update { job, defaulted, .. } if defaulted.iter().next().is_some() => {
+                defaults::follow(self, events, job, defaulted)
+            }
+            Command::Update { job, parameters, at, delay, replaces, key, defaulted: _ } => {
                 let at = delay.map(|delay| self.now.plus(delay)).or(at);
                 correct::update_once(self, events, job, parameters, at, replaces, key)
-                    .inspect(|_| defaults::follow(self, events, job, defaulted))
             }
             Command::Cancel { job } => cancel::cancel(self, events, job),
             Command::ForceCancel { job } => cancel::force(self, events, job),

@@ -149,7 +149,7 @@ impl Group {
                 if to.supports(Feature::LastingWork)
                     && let Err(error) = self.requests.complete_old_retries().await
                 {
-                    tracing::warn!(%error, "some waiting retries keep their previous settings");
+                    tracing::warn!(%error, "some retries keep their previous settings");
                 }
             }
             Err(error) => {

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use futures_util::future::try_join_all;
 use stint_core::{
     After, Bulk, Command, Conclusion, Job, JobId, NewJob, NewJobExtra, Refusal, Reply, Start,
     Status,
@@ -32,21 +33,29 @@ impl Requests {
         Ok(self.applied_job(id).await?.filter(|next| job.is_continued_by(next)))
     }
 
-    /// Lets the waiting retries follow the same defaults as their first tries. Those from level 9 do not record that.
+    /// Lets the retries follow the same defaults as their first tries. Those from level 9 do not record that.
     pub(crate) async fn complete_old_retries(&self) -> Result<(), Error> {
-        let is_old = |job: &&Arc<Job>| job.retry_from != job.id && job.can_move();
-        let retries: Vec<_> =
-            in_place(|| self.node.applied.read().state.jobs().filter(is_old).cloned().collect());
-        for retry in retries {
-            let first = self.applied_job(retry.first()).await?;
-            let defaulted = first.map_or(retry.defaulted, |it| retry.defaulted.with(it.defaulted));
-            if defaulted != retry.defaulted {
-                let (job, (parameters, at, delay, replaces, key)) = (retry.id, Default::default());
-                let update =
-                    Command::Update { job, parameters, at, delay, replaces, key, defaulted };
-                // A job that has started since is refused.
-                drop(self.propose(update, None).await?);
+        // A try that fails during the first pass leaves a retry for the second.
+        for _ in 0..2 {
+            let retries: Vec<_> = in_place(|| {
+                let state = &self.node.applied.read().state;
+                state.jobs().filter(|job| job.retry_from != job.id).cloned().collect()
+            });
+            for some in retries.chunks(DEPENDANTS_RETRIED_MAX) {
+                try_join_all(some.iter().map(|retry| self.complete_old_retry(retry))).await?;
             }
+        }
+        Ok(())
+    }
+
+    async fn complete_old_retry(&self, retry: &Job) -> Result<(), Error> {
+        let first = self.applied_job(retry.first()).await?;
+        let defaulted = first.map_or(retry.defaulted, |it| retry.defaulted.with(it.defaulted));
+        if defaulted != retry.defaulted {
+            let (job, (parameters, at, delay, replaces, key)) = (retry.id, Default::default());
+            let update = Command::Update { job, parameters, at, delay, replaces, key, defaulted };
+            // A job that has ended since is refused.
+            drop(self.propose(update, None).await?);
         }
         Ok(())
     }

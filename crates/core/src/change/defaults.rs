@@ -5,8 +5,8 @@
 
 use crate::change::{hold, offer};
 use crate::record::{
-    ActionName, Command, DeclaredChange, DefaultedField, DefaultedFields, Events, Feature, Job,
-    JobId, JobOptions, JobSpec, limits,
+    ActionName, Answer, Command, DeclaredChange, DefaultedFields, Events, Feature, Job, JobId,
+    JobOptions, JobSpec, Refusal, Reply, limits,
 };
 use crate::state::State;
 
@@ -76,32 +76,24 @@ pub(crate) fn inherit(state: &State, retry: &mut Job, failed: &Job) {
     }
 }
 
-/// Lets further options of a job follow the defaults.
-pub(crate) fn follow(state: &mut State, events: &mut Events, id: JobId, fields: DefaultedFields) {
-    if fields != DefaultedFields::default() {
-        state.change(id, |job| job.defaulted = job.defaulted.with(fields));
-        refresh(state, events, id);
-    }
+/// Lets further options of a job follow the defaults. A retry from before [`Feature::LastingWork`] does not say which of
+/// its options were defaults, so the leader reads that from its first try in history.
+pub(crate) fn follow(
+    state: &mut State,
+    events: &mut Events,
+    id: JobId,
+    fields: DefaultedFields,
+) -> Answer {
+    let job = state.change(id, |job| {
+        job.defaulted = job.defaulted.with(fields.iter().filter(|it| job.has(*it)).collect());
+    });
+    job.ok_or(Refusal::NoSuchJob(id))?;
+    refresh(state, events, id);
+    Ok(Reply::Ok)
 }
 
-/// Starts to follow the defaults. A retry from before [`Feature::LastingWork`] does not say which of its options were
-/// defaults, so those that equal one count. The leader adds those that history has for its first try.
-pub(crate) fn start(state: &mut State) {
-    let guess = |job: &Job| {
-        let (own, default) = (job.own_options(), of(state, &job.spec.action)?);
-        let is_default = |field: &DefaultedField| match field {
-            DefaultedField::Deadline => own.deadline == default.deadline,
-            DefaultedField::StopTimeout => own.stop_timeout == default.stop_timeout,
-            DefaultedField::CapacityMap => own.capacity_map == default.capacity_map,
-            DefaultedField::Retries => own.retries == default.retries,
-        };
-        let set = DefaultedField::ALL.into_iter().filter(|field| job.has(*field));
-        Some((job.id, set.filter(is_default).collect::<DefaultedFields>()))
-    };
-    let retries = state.jobs.values().filter(|job| job.retry_from != job.id);
-    for (id, defaulted) in retries.map(AsRef::as_ref).filter_map(guess).collect::<Vec<_>>() {
-        state.change(id, |job| job.defaulted = defaulted);
-    }
+/// Starts to follow the defaults, when the feature level rises.
+pub(crate) const fn start(state: &mut State) {
     state.refresh_from = Some(LOWEST_ID);
 }
 

@@ -37,7 +37,8 @@ pub enum Command {
         replaces: Option<u64>,
         /// The id of the request's idempotency key. A repeat changes nothing.
         key: Option<JobId>,
-        /// Further options that follow the defaults of its action from now on.
+        /// Further options that follow the defaults of its action from now on. With any, the command changes nothing
+        /// else, and also applies to a running job.
         defaulted: DefaultedFields,
     },
     /// Cancels a queued or running job.

@@ -234,10 +234,13 @@ mod tests {
         let mismatch = |parameter: &str, problem: &str| {
             Err(Mismatch { parameter: parameter.to_owned(), problem: problem.to_owned() })
         };
-        assert_eq!(declared.check(&given(&["image", "other"])), Ok(()));
-        assert_eq!(declared.check(&given(&["other"])), mismatch("image", "is missing"));
+        assert_eq!(declared.check(&given(&["image", "other"]), Level::NEWEST), Ok(()));
+        assert_eq!(
+            declared.check(&given(&["other"]), Level::NEWEST),
+            mismatch("image", "is missing")
+        );
         declared.is_closed = true;
         let unknown = mismatch("other", "is not declared by this action");
-        assert_eq!(declared.check(&given(&["image", "other"])), unknown);
+        assert_eq!(declared.check(&given(&["image", "other"]), Level::NEWEST), unknown);
     }
 }

@@ -233,7 +233,7 @@ fn as_reported(event: &Event, level: Level) -> Option<Event> {
     }
 }
 
-/// Checks that no workflow run starts beyond the `max_running` of its action.
+/// Checks that no workflow run starts beyond the `max_running` of its action, except in the place of its waiter.
 fn watch_run_limits(command: &Command, outcome: &Outcome, after: &State) -> Checked {
     for event in outcome.events.iter().filter(|_| !matches!(command, Command::Declare(_))) {
         let Event::Started(job) = event else { continue };
@@ -242,7 +242,10 @@ fn watch_run_limits(command: &Command, outcome: &Outcome, after: &State) -> Chec
         let (Some(Rule::Limits(_, limits)), Some(_)) = (rule, job.workflow_run()) else { continue };
         let running = u64::try_from(after.queue_of(action).running).expect("a small number");
         let is_within = limits.own.max_running.is_none_or(|max| running <= max.get().into());
-        ensure(is_within, || format!("{} started as one of {running} runs", job.id))?;
+        let is_borrower = after.loans().any(|loan| loan.borrowers.contains(&job.id));
+        ensure(is_within || is_borrower, || {
+            format!("{} started as one of {running} runs", job.id)
+        })?;
     }
     Ok(())
 }

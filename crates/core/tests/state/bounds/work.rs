@@ -130,31 +130,21 @@ fn a_long_queue_takes_new_defaults_over_several_entries() {
 }
 
 #[test]
-fn a_retry_from_level_nine_follows_the_defaults() {
+fn a_retry_from_level_nine_follows_its_first_try() {
     let mut cluster = Cluster::at_level(Level::new(9), 1_000_000, &[]);
     cluster.offer_defaults(options("1s", 1, 1));
     let spec = JobSpec { capacity_map: Some(amounts(&[("slots", 2)])), ..JobSpec::of(ACTION) };
     cluster.submit(NewJob { spec, ..new_job(1) });
-    let retry = cluster.fail_next().extra().retried_by.expect("a retry");
-    cluster.ok(Command::RaiseLevel { to: Level::NEWEST });
-    cluster.offer_defaults(options("10m", 2, 1));
-    assert_eq!(cluster.options_of(retry), options("10m", 2, 2));
-    cluster.check();
-}
-
-#[test]
-fn an_update_lets_an_old_retry_follow_an_earlier_change() {
-    let mut cluster = Cluster::at_level(Level::new(9), 1_000_000, &[]);
-    cluster.offer_defaults(options("1s", 1, 1));
-    cluster.submit(new_job(1));
     let first = cluster.fail_next();
     let (job, defaulted) = (first.extra().retried_by.expect("a retry"), first.defaulted);
-    cluster.offer_defaults(options("10m", 2, 1));
+    // The action's capacity now equals the one that the submission has set.
+    cluster.offer_defaults(options("5s", 1, 2));
     cluster.ok(Command::RaiseLevel { to: Level::NEWEST });
-    assert_eq!(cluster.options_of(job), options("1s", 1, 1));
     let (parameters, at, delay, replaces, key) = Default::default();
     cluster.ok(Command::Update { job, parameters, at, delay, replaces, key, defaulted });
-    assert_eq!(cluster.options_of(job), options("10m", 2, 1));
+    assert_eq!(cluster.options_of(job), options("5s", 1, 2));
+    cluster.offer_defaults(options("10m", 2, 1));
+    assert_eq!(cluster.options_of(job), options("10m", 2, 2));
     cluster.check();
 }
 

@@ -1,8 +1,6 @@
 //! Models how waiting jobs and retries follow the defaults of their actions, from feature level 10 on.
 
-use stint_core::{
-    ActionName, Command, DeclaredChange, DefaultedField, Event, JobId, JobOptions, JobSpec, limits,
-};
+use stint_core::{ActionName, Command, DeclaredChange, Event, JobId, JobOptions, JobSpec, limits};
 
 use super::Model;
 
@@ -36,9 +34,6 @@ impl Model {
         if self.level < 10 {
             return;
         }
-        if level < 10 {
-            (0..self.jobs.len()).for_each(|i| self.guess_defaults(i));
-        }
         let has_changed = defaults.iter().any(|(name, old)| {
             self.defaults_of(name) != *old && self.live_jobs().any(|job| job.spec.action == *name)
         });
@@ -52,24 +47,6 @@ impl Model {
         for id in ids.into_iter().take(limits::REFRESHED_PER_ENTRY_MAX) {
             self.refresh(self.live(id).expect("it was just found"));
         }
-    }
-
-    /// Takes the options of an earlier level's retry for defaults if they equal those.
-    fn guess_defaults(&mut self, i: usize) {
-        let Some(defaults) = self.defaults_of(&self.jobs[i].job.spec.action) else { return };
-        let entry = &mut self.jobs[i];
-        if entry.is_finished || entry.job.retry_from == entry.job.id {
-            return;
-        }
-        let own = &mut entry.submitted;
-        let deadline = own.deadline.take_if(|it| Some(&*it) == defaults.deadline.as_ref());
-        let stop = own.stop_timeout.take_if(|it| Some(&*it) == defaults.stop_timeout.as_ref());
-        let capacity = own.capacity_map.take_if(|it| Some(&*it) == defaults.capacity_map.as_ref());
-        let retries = entry.submitted_retries.take_if(|it| Some(*it) == defaults.retries);
-        let taken = [deadline.is_some(), stop.is_some(), capacity.is_some(), retries.is_some()];
-        let fields = DefaultedField::ALL.into_iter().zip(taken);
-        entry.job.defaulted =
-            fields.filter_map(|(field, is_taken)| is_taken.then_some(field)).collect();
     }
 
     /// Updates a waiting job, and returns whether its capacity has changed.
