@@ -15,7 +15,6 @@ const ORDER: &[&str] = &[
     "name",
     "schedule",
     "everywhere",
-    "renamed_from",
     "container",
     "command",
     "shell",

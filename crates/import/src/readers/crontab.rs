@@ -56,8 +56,6 @@ pub(crate) fn read(sources: &[InputFile], options: &Options) -> Result<Plan, Vec
         environment_bytes: 0,
         problems,
         has_local_times: false,
-        shares_names: options.host.is_some()
-            && matches!(&*tables, [it] if it.is_system && it.source.path.is_none()),
     };
     for table in &tables {
         reader.table(table);
@@ -65,13 +63,12 @@ pub(crate) fn read(sources: &[InputFile], options: &Options) -> Result<Plan, Vec
     if let [table] = tables.as_slice() {
         reader.plan.scope.clone_from(&table.owner);
         // Two piped files of a host must not share a set, or one would replace the jobs of the other.
-        if let (None, None, Some(first)) =
-            (&table.owner, &options.input_name, table.commands().next())
-        {
-            reader.plan.scope = Some(format!("{:08x}", names::hash(first)));
+        if let (None, None, Some(first)) = (&table.owner, &options.input_name, table.first_job()) {
+            reader.plan.scope = Some(format!("{:08x}", names::hash(&first)));
             reader.plan.notes.push(
-                "The input has no file name, so the set is named after its first command. To replace an earlier \
-                 import, use the `set` of that one."
+                "The input has no file name, so the set is named after its first entry. To replace an earlier \
+                 import, use the `set` of that one. If another file has an action of the same name, `stint apply` \
+                 refuses this one: give the action another name."
                     .to_owned(),
             );
         }
@@ -92,8 +89,6 @@ struct Reader<'a> {
     problems: Vec<String>,
     /// Whether some schedule uses the host's time zone.
     has_local_times: bool,
-    /// Whether the input is a system crontab without a path, so that its names have no part that sets it apart.
-    shares_names: bool,
 }
 
 /// A crontab entry with its context.
@@ -262,12 +257,6 @@ impl Reader<'_> {
             action.keys.set("description", text);
         }
         action.name = self.names.allocate_from_words(&words);
-        if self.shares_names {
-            // Another file may run a program of the same name. An import of this file by its path has the plain name,
-            // and `renamed_from` keeps the two imports from both running.
-            let unique = format!("{}-{:06x}", action.name, names::hash(command) >> 8);
-            action.keys.set("renamed_from", std::mem::replace(&mut action.name, unique));
-        }
         action.schedules.push(schedule);
         self.actions.insert(identity, (self.plan.parts.len(), Names::default()));
         self.plan.parts.push(Item::Action(Box::new(action)));

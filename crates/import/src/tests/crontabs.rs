@@ -152,20 +152,20 @@ fn piped_crontabs_get_their_own_sets() {
     let shop = set("0 1 * * * root /opt/shop/backup\n");
     assert_ne!(shop, set("0 1 * * * root /opt/billing/backup\n"));
     assert_eq!(shop, set("0 2 * * * root /opt/shop/backup\n0 3 * * * root /opt/more\n"));
+    assert_ne!(shop, set("0 1 * * * www-data /opt/shop/backup\n"));
+    let [one, other] = ["a", "b"].map(|it| set(&format!("APP={it}\n0 1 * * * root $APP/backup\n")));
+    assert_ne!(one, other);
 }
 
 #[test]
-fn piped_crontabs_of_a_host_get_their_own_names() {
+fn an_edited_piped_crontab_keeps_its_names_so_that_both_cannot_be_applied() {
     let options = Options { host: Some("db1".to_owned()), ..Options::default() };
-    let piped = |text: &str| {
-        let source = InputFile { text: text.to_owned(), ..InputFile::default() };
-        Applied::new(import(Tool::Crontab, &[source], &options).unwrap())
-    };
-    let shop = piped("0 1 * * * root /opt/shop/backup\n");
-    assert_ne!(shop.names(), piped("0 1 * * * root /opt/billing/backup\n").names());
-    let edited = piped("0 3 * * * root /opt/more\n0 2 * * * root /opt/shop/backup\n");
-    assert!(edited.names().contains(&shop.names()[0]), "{:?}", edited.names());
-    assert!(shop.imported.text.contains("renamed_from = \"db1-backup\""));
+    for command in ["/opt/shop/backup", "/opt/shop/backup --fast"] {
+        let source =
+            InputFile { text: format!("0 1 * * * root {command}\n"), ..InputFile::default() };
+        let applied = Applied::new(import(Tool::Crontab, &[source], &options).unwrap());
+        assert_eq!(applied.names(), ["db1-backup"]);
+    }
 }
 
 #[test]

@@ -10,7 +10,7 @@ pub(super) struct Table<'a> {
     pub(super) source: &'a InputFile,
     pub(super) lines: Vec<Parsed<'a>>,
     /// Whether each entry has a user before its command.
-    pub(super) is_system: bool,
+    is_system: bool,
     /// The user of a personal crontab, if known.
     pub(super) owner: Option<String>,
     /// The owner or file name, which keeps action names unique across the host's crontabs.
@@ -67,6 +67,24 @@ impl<'a> Table<'a> {
         }
         let (user, command) = rest.split_once([' ', '\t'])?;
         Some((Some(user), command.trim_start()))
+    }
+
+    /// Returns the user and command of the first entry, after the variables that apply to it.
+    pub(super) fn first_job(&self) -> Option<String> {
+        let mut text = String::new();
+        for line in &self.lines {
+            match line {
+                Parsed::Variable(name, value) => {
+                    text.push_str(name);
+                    text.push('=');
+                    text.push_str(value);
+                    text.push('\n');
+                }
+                Parsed::Entry(entry) => return Some(text + entry.rest),
+                Parsed::Blank | Parsed::Comment(_) | Parsed::Invalid(_) => {}
+            }
+        }
+        None
     }
 
     /// Returns the commands of all entries.
