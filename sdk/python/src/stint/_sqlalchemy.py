@@ -52,7 +52,7 @@ class Pending:
         listen(session, "after_transaction_end", self._on_end)
         listen(session, "after_begin", self.hand_over)
         listen(session, "after_flush_postexec", self.hand_over)
-        for name in filter(functools.partial(hasattr, session), ("close", "reset")):
+        for name in filter(functools.partial(hasattr, session), ("close", "reset", "invalidate")):
             setattr(session, name, functools.partial(self._close, session, getattr(session, name)))
 
     def __del__(self) -> None:

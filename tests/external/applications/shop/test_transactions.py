@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 from django import db
+from django.core import signals
 from django.db import transaction
 from postgres import Postgres
 from shop.probes import echo
@@ -145,7 +146,7 @@ def test_the_jobs_of_django_follow_its_rows(engine: Engine, stint_eager: Eager) 
 def test_a_job_after_the_commit_is_submitted_or_raises(engine: Engine, stint_eager: Eager, url: str) -> None:
     Base.metadata.create_all(engine := create_engine(url))
     raised = {}
-    for id, end in enumerate(["close", "refresh", "reset", "raise", "write", "change", "query"]):
+    for id, end in enumerate(["close", "refresh", "reset", "raise", "write", "change", "query", "invalidate"]):
         try:
             with Session(engine) as session:
                 session.add(row := Row(id=id))
@@ -154,8 +155,8 @@ def test_a_job_after_the_commit_is_submitted_or_raises(engine: Engine, stint_eag
                     session.expunge_all()
                     session.execute(text("select 1"))
                 note.options(session=session).submit_on_commit(row.id if end == "refresh" else id)
-                if end == "reset":
-                    session.reset()
+                if end in ("reset", "invalidate"):
+                    getattr(session, end)()
                 if end == "raise":
                     raise KeyError
                 if end == "write":
@@ -165,7 +166,7 @@ def test_a_job_after_the_commit_is_submitted_or_raises(engine: Engine, stint_eag
         except (KeyError, errors.NotSubmitted):
             raised[id] = end
     engine.dispose()
-    assert (submitted(stint_eager), list(raised.values())) == ([0, 1, 2], ["raise", "write", "change", "query"])
+    assert (submitted(stint_eager), list(raised.values())) == ([0, 1, 2, 7], ["raise", "write", "change", "query"])
 
 
 def test_closing_drops_the_job_of_an_uncommitted_object(engine: Engine, stint_eager: Eager) -> None:
@@ -226,6 +227,25 @@ def test_a_job_after_a_manual_commit_is_submitted(
         db.connection.cursor().execute("select 1")
     note.submit_on_commit(1)
     getattr(db.connection, end)()
+    assert submitted(stint_eager) == [1]
+
+
+@pytest.mark.parametrize("max_age", [0, None])
+@pytest.mark.parametrize("has_raised", [False, True])
+def test_a_request_that_fails_or_never_commits_submits_nothing(
+    engine: Engine, stint_eager: Eager, monkeypatch: pytest.MonkeyPatch, max_age: int | None, has_raised: bool
+) -> None:
+    for key, value in {"AUTOCOMMIT": False, "CONN_MAX_AGE": max_age}.items():
+        monkeypatch.setitem(db.connection.settings_dict, key, value)
+    db.connection.connect()
+    note.submit_on_commit(1)
+    transaction.commit()
+    if not has_raised:
+        signals.request_started.send(None)
+    note.submit_on_commit(2)
+    if has_raised:
+        signals.got_request_exception.send(None, request=None)
+    signals.request_finished.send(None)
     assert submitted(stint_eager) == [1]
 
 

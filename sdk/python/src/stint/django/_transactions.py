@@ -14,6 +14,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from django import db
+from django.core.signals import got_request_exception, request_started
+from django.dispatch import receiver
 
 from .._commit import POSTGRES_WRITER_ID, Submit, after_count, is_aborted, is_idle, report_dropped, submit_all
 
@@ -132,6 +134,24 @@ def close_if_unusable_or_obsolete(connection: Any, original: Callable[[], None])
     """Ends a request, whose jobs must not wait for the outcome of the next one on a persistent connection."""
     original()
     submit_all(take_late_jobs(connection))
+
+
+@receiver(request_started)
+def forget_commits(**_: object) -> None:
+    """Keeps a request's jobs from counting as late because an earlier request has committed."""
+    for connection in db.connections.all(initialized_only=True):
+        connection.run_commit_hooks_on_set_autocommit_on = False
+
+
+@receiver(got_request_exception)
+def drop_jobs_of_failed_request(**_: object) -> None:
+    """Drops the jobs that have no uncommitted row to follow. Django has handled the exception when the request ends."""
+    for connection in db.connections.all(initialized_only=True):
+        hooks = [] if connection.in_atomic_block else pending_hooks(connection)
+        for hook in hooks:
+            hook.follows_commit = False
+        if hooks and not may_have_written(connection):
+            remove(connection, hooks)
 
 
 def take_late_jobs(connection: Any) -> list[Hook]:
