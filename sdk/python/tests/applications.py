@@ -122,6 +122,7 @@ def jobs_wait_for_code_that_can_run_them(cluster: Cluster, client: Client) -> No
         waiting(client, "order.keep", "shred", order='{"id": 1, "keep": true}'),
     ]
     equal(call(client, "erase"), False)
+    equal(call(client, "erase", stint_version="1"), False)
     project.install(project.build("3", top="raise KeyError('PAYMENTS')"))
     until(lambda: "KeyError" in str(client.job(ids[0])))
     project.install(new)

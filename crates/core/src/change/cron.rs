@@ -7,8 +7,7 @@ use crate::change::offer::{self, action_is_open};
 use crate::record::bounds::{at_most, completed_within_limits, run_within_limits, truncated};
 use crate::record::{
     Answer, Cron, CronKey, CronPolicy, Event, Events, Feature, Firing, JobSpec, NewCron, OldRule,
-    Parameters, Refusal, Reply, ScheduledTime, SkipReason, Span, TickRecord, TimeRange, Timeout,
-    limits,
+    Refusal, Reply, ScheduledTime, SkipReason, Span, TickRecord, TimeRange, Timeout, limits,
 };
 use crate::state::State;
 
@@ -93,11 +92,7 @@ fn record_encodings(state: &State, spec: &mut JobSpec, previous: Option<&Cron>) 
     let mut repeated = previous.and_then(|it| it.spec.parameters.clone()).unwrap_or_default();
     let version = state.value_rules(&spec.action).version;
     let Some(all) = spec.parameters.as_mut().filter(|all| !all.is_empty()) else {
-        if previous.is_none() || !Parameters::new().repeats(&repeated) {
-            spec.record_version(version);
-        } else if !repeated.is_empty() {
-            spec.parameters = Some(repeated);
-        }
+        spec.record_version(version);
         return;
     };
     repeated.retain(|name, value| all.get(name) == Some(value) && all.encoding(name).is_none());

@@ -334,15 +334,21 @@ impl Job {
     }
 
     /// Checks whether the job was submitted with `spec` and `retries`, ignoring values that came from
-    /// defaults.
+    /// defaults. The version parameter counts as one, because only some clients send it.
     pub(crate) fn is_submitted_as(&self, spec: &JobSpec, retries: Option<u32>) -> bool {
         let all = self.spec.parameters.iter().flatten();
-        let own = all.filter(|(name, _)| !self.from_config.contains(name));
+        let is_value = |(name, _): &(&str, &str)| *name != Parameters::VERSION;
+        let own = all.filter(|(name, _)| !self.from_config.contains(name)).filter(is_value);
+        let has_version = |it: &JobSpec| {
+            it.parameters.as_ref().is_some_and(|all| all.contains_key(Parameters::VERSION))
+        };
         // Without a default, no retries and unspecified ones are the same.
         let given = |retries: Option<u32>| retries.filter(|it| *it > 0 || self.retries_total > 0);
         let options = self.own_options();
-        own.eq(spec.parameters.iter().flatten())
+        own.eq(spec.parameters.iter().flatten().filter(is_value))
             && (!self.from_config.is_empty()
+                || has_version(&self.spec)
+                || has_version(spec)
                 || self.spec.parameters.is_some() == spec.parameters.is_some())
             && self.spec.action == spec.action
             && spec.options(given(retries))

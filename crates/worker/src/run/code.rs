@@ -206,10 +206,10 @@ impl Loaded {
         if let Some(need) = needs.find(|need| !is_met(need)) {
             return Err(format!("its code lacks {need:?}; the job waits for the code {deployed}"));
         }
-        let version = action.application.values.version.map(|_| Parameters::VERSION.to_owned());
+        // A client may send its version to code that has none.
         Ok(parameters.clone().map(|it| Signature {
             required: it.required,
-            optional: it.optional.into_iter().chain(version).collect(),
+            optional: it.optional.into_iter().chain([Parameters::VERSION.to_owned()]).collect(),
             deployed,
         }))
     }

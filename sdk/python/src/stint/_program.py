@@ -149,8 +149,8 @@ def watched_files(modules: Sequence[ModuleType]) -> list[str]:
 
 @functools.cache
 def parameter_variables(function: AnyFunction) -> tuple[set[str], set[str]]:
-    """Returns the variables of the required parameters, and those of all."""
-    names = function._parameter_names
+    """Returns the variables of the required parameters, and those of all. Any job may have `stint_version`."""
+    names = {"stint_version": False, **function._parameter_names}
     return {variable_name(name) for name in names if names[name]}, set(map(variable_name, names))
 
 

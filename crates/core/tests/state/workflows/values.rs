@@ -25,6 +25,22 @@ fn submit(cluster: &mut Cluster, value: &str) -> JobId {
     cluster.submit(new)
 }
 
+fn only_version() -> Parameters {
+    [(Parameters::VERSION.to_owned(), "1".to_owned())].into()
+}
+
+fn put_cron(parameters: Option<Parameters>) -> Command {
+    let spec = JobSpec { parameters, ..JobSpec::of(WORK) };
+    Command::PutCron(Box::new(NewCron { spec, ..crate::bounds::cluster::new_cron() }))
+}
+
+fn run_cron(cluster: &mut Cluster) -> JobId {
+    let (cron, tick) = (CronKey::from(WORK), cluster.new_job(WORK));
+    let id_sequence = tick.id_sequence;
+    cluster.ok(Command::RunCron { cron, job: tick.id, id_sequence, options: None });
+    tick.id
+}
+
 fn version(cluster: &Cluster, id: JobId) -> Option<u32> {
     cluster.job(id).spec.parameters.as_ref()?.version()
 }
@@ -93,22 +109,45 @@ fn a_job_without_parameters_waits_for_code_of_its_version() {
     let emptied = submit(&mut cluster, "5");
     cluster.ok(Command::Correct { job: emptied, parameters: Parameters::new() });
     let run = cluster.start(FLOW);
-    let put = Command::PutCron(Box::new(NewCron {
-        spec: JobSpec::of(WORK),
-        ..crate::bounds::cluster::new_cron()
-    }));
-    cluster.ok(put.clone());
+    cluster.ok(put_cron(None));
 
     deploy(&mut cluster, 2, 2);
-    cluster.ok(put);
-    let (cron, tick) = (CronKey::from(WORK), cluster.new_job(WORK));
-    let id_sequence = tick.id_sequence;
-    cluster.ok(Command::RunCron { cron, job: tick.id, id_sequence, options: None });
+    let tick = run_cron(&mut cluster);
     assert!(cluster.job(submitted).matches_submission(&new));
-    for id in [submitted, emptied, cluster.step(run, "a").id, tick.id] {
+    for id in [submitted, emptied, cluster.step(run, "a").id, tick] {
         assert_eq!(version(&cluster, id), Some(1));
     }
     assert_eq!(claimed(&mut cluster), []);
+}
+
+#[test]
+fn a_schedule_that_is_put_without_its_version_gets_the_deployed_one() {
+    let mut cluster = Cluster::new();
+    deploy(&mut cluster, 1, 1);
+    cluster.ok(put_cron(None));
+    deploy(&mut cluster, 2, 2);
+    for (parameters, expected) in [(Some(only_version()), 1), (None, 2)] {
+        cluster.ok(put_cron(parameters));
+        let tick = run_cron(&mut cluster);
+        assert_eq!(version(&cluster, tick), Some(expected));
+    }
+}
+
+#[test]
+fn a_repetition_matches_with_and_without_the_version() {
+    let mut cluster = Cluster::new();
+    deploy(&mut cluster, 1, 1);
+    for first in [None, Some(only_version())] {
+        let mut new = cluster.new_job(WORK);
+        new.spec.parameters = first;
+        let id = cluster.submit(new.clone());
+        for (again, is_same) in
+            [(None, true), (Some(only_version()), true), (Some(payload("5")), false)]
+        {
+            new.spec.parameters = again;
+            assert_eq!(cluster.job(id).matches_submission(&new), is_same);
+        }
+    }
 }
 
 #[test]
