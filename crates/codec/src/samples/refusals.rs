@@ -147,8 +147,7 @@ pub(crate) fn refusals() -> Vec<Refusal> {
     all.extend(super::secrets::refusals());
     all.push(Refusal::LogTimeChanged);
     all.push(Refusal::OverQuota { team: "data".into(), quota: Quota::Jobs, needed: 3, limit: 2 });
-    all.push(Refusal::AlreadyHandled(job));
-    all.push(Refusal::CredentialRetired);
+    all.extend([Refusal::AlreadyHandled(job), Refusal::CredentialRetired]);
     all.push(Refusal::Members(stint_core::MembersRefusal::Standby(worker)));
     all
 }
