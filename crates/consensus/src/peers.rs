@@ -56,7 +56,7 @@ pub(crate) struct Peers {
     clients: Mutex<BTreeMap<(u64, String, Lane), Client>>,
     ping_timeout: Duration,
     pub(crate) routes: Arc<Routes>,
-    /// This host's `cluster.standbys`, which decides only about members that have no recorded role.
+    /// The standbys that this process has seen listed, which decide only about members that have no recorded role.
     pub(crate) listed_standbys: Mutex<std::collections::BTreeSet<String>>,
     pub(crate) failures: FailureLog,
     pub(crate) notices: Arc<Notices>,

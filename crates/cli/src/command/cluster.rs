@@ -130,9 +130,15 @@ pub(super) async fn gather_status(caller: &Caller) -> Result<ClusterView, stint_
     let requests = join_all(others.map(|member| replica_status(caller, &member.client_address)));
     let workers = tokio::time::timeout(OTHERS_TIMEOUT, caller.client.list_workers());
     let (responses, workers) = tokio::join!(requests, workers);
+    // A member that was repaired leads another cluster, which does not list the first replica.
+    let is_same_cluster = |it: &GetClusterStatusResponse| {
+        let is_other_leader = it.leader == it.replica && it.leader != status.leader;
+        !is_other_leader || it.members.iter().any(|member| member.id == status.replica)
+    };
     let mut own: BTreeMap<_, _> = responses
         .into_iter()
         .flatten()
+        .filter(is_same_cluster)
         .map(|response| (response.replica.clone(), response))
         .collect();
     own.insert(status.replica.clone(), status.clone());

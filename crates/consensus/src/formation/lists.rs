@@ -49,7 +49,7 @@ async fn compare(member: &ListedMember<'_>) -> Infallible {
     let (mut has_warnings, mut was_superseded, mut surveyed_at) = (false, false, Instant::now());
     loop {
         sleep(COMPARE_INTERVAL).await;
-        *node.peers.listed_standbys.lock() = list.standbys();
+        update_standbys(&mut node.peers.listed_standbys.lock(), list);
         let nodes = node.nodes();
         let addresses = nodes.values().map(|(it, _)| it.peer_address.clone()).collect();
         let is_settled = list.with_standbys() == addresses && changes(member, &nodes).is_empty();
@@ -83,6 +83,13 @@ async fn compare(member: &ListedMember<'_>) -> Infallible {
         has_warnings = !warnings.is_empty() || !rivals.is_empty();
         node.notices.lock().insert_as("peers", WarningKind::PeerList, warnings);
     }
+}
+
+/// Keeps a standby until it is listed as a peer, so that a file that only omits it does not promote it.
+fn update_standbys(known: &mut BTreeSet<String>, list: &PeerList) {
+    let peers = list.addresses();
+    known.retain(|address| !peers.contains(address));
+    known.extend(list.standbys());
 }
 
 /// A member to which this host's lists give another role than it has, or that is still to leave.

@@ -1,6 +1,7 @@
 //! Decides what happens when two clusters with one secret meet, as after a repair or a restore beside living replicas.
 //!
 //! A replica gives way by itself only if its side has no leader, and has done nothing since the repair that split the two.
+//! The original cluster, without a leader, also gives way to a repair by 0.4.0, whose time is unknown.
 //! In every other case each side may have work that the other lacks. Both then go on, and the operator is told to save one
 //! before emptying it.
 
@@ -67,7 +68,9 @@ impl Callers {
 pub(super) fn check_not_superseded(own: ClusterSummary, survey: &Survey) -> Result<(), Error> {
     let all: Vec<_> = clusters(survey).collect();
     let own = merged(own, &all);
-    let Some((address, other)) = all.iter().find(|(_, it)| is_superseded(own, *it)) else {
+    let is_successor =
+        |it: ClusterSummary| is_superseded(own, it) || has_undated_takeover(merged(it, &all), own);
+    let Some((address, other)) = all.iter().find(|(_, it)| is_successor(*it)) else {
         return Ok(());
     };
     let reason = match other.takeover.filter(|_| has_taken_over(*other, own)) {
@@ -78,6 +81,10 @@ pub(super) fn check_not_superseded(own: ClusterSummary, survey: &Survey) -> Resu
             time(own.worked_at_ms.unwrap_or(0))
         ),
         Some(_) => format!("{address} has taken over, so this replica's data is outdated"),
+        None if own.lineage == own.id => format!(
+            "{address} has taken over at an unknown time. Keep this replica's data, which may have work that the new \
+             cluster lacks"
+        ),
         None => {
             format!("this replica was repaired, but its previous cluster still works, at {address}")
         }
@@ -116,9 +123,19 @@ fn is_superseded(idle: ClusterSummary, by: ClusterSummary) -> bool {
         && (has_taken_over(by, idle) || is_needless_repair)
 }
 
-/// Returns whether `new` began with a repair, since which `old` has done nothing.
+/// Returns whether `new` began with a repair, since which `old` has done nothing. The repaired data must come from `old`,
+/// or be at least as recent.
 fn has_taken_over(new: ClusterSummary, old: ClusterSummary) -> bool {
-    new.takeover.zip(old.worked_at_ms).is_some_and(|(repair, worked_at)| worked_at < repair.at_ms)
+    new.takeover.zip(old.worked_at_ms).is_some_and(|(repair, worked_at)| {
+        let is_ancestor = old.lineage == repair.previous_lineage || old.lineage == old.id;
+        worked_at < repair.at_ms && (is_ancestor || worked_at <= repair.data_until_ms)
+    })
+}
+
+/// Returns whether `new` works in place of the original cluster `old`, after a repair by a version that recorded none.
+fn has_undated_takeover(new: ClusterSummary, old: ClusterSummary) -> bool {
+    let is_repair_of_old = new.id == old.id && old.lineage == old.id && new.lineage != old.lineage;
+    is_repair_of_old && new.takeover.is_none() && new.has_leader && !old.has_leader
 }
 
 /// Returns the facts that help to choose between two clusters, in parentheses.
@@ -152,7 +169,18 @@ mod tests {
         let new =
             |has_leader, at| ClusterSummary { lineage: [2; 16], takeover, ..old(has_leader, at) };
         let restored = ClusterSummary { id: [3; 16], ..new(true, 30) };
+        let sibling = |at| ClusterSummary { lineage: [4; 16], ..new(false, at) };
+        let undated = ClusterSummary { takeover: None, ..new(true, 30) };
+        assert!(has_undated_takeover(undated, old(false, 15)));
+        assert!(!has_undated_takeover(undated, old(true, 15)));
+        assert!(!has_undated_takeover(new(true, 30), old(false, 25)));
+        assert!(!has_undated_takeover(
+            old(true, 30),
+            ClusterSummary { has_leader: false, ..undated }
+        ));
         for (one, by, expected) in [
+            (sibling(15), new(true, 30), false),
+            (sibling(10), new(true, 30), true),
             (old(false, 15), new(true, 30), true),
             (old(false, 25), new(true, 30), false),
             (old(true, 15), new(true, 30), false),

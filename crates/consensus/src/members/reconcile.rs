@@ -31,6 +31,8 @@ pub(crate) async fn run(group: Arc<Group>) {
     let mut progress = node.applied.progress();
     let mut role = node.role.subscribe();
     let (mut is_pending, mut rounds) = (true, Rounds::default());
+    // The workers that this process has drained. An operator's drain is not among them, and is never undone.
+    let mut drained = BTreeSet::new();
     loop {
         tokio::time::sleep(MEMBERSHIP_CHECK_INTERVAL).await;
         let is_open = tokio::select! {
@@ -49,9 +51,11 @@ pub(crate) async fn run(group: Arc<Group>) {
         is_pending = group.track_learners();
         if node.is_leader() {
             group.promote_next(&mut rounds).await;
-            is_pending |= group.complete_next_change().await || group.retire_leaving().await;
+            is_pending |=
+                group.complete_next_change().await || group.retire_leaving(&mut drained).await;
             group.forget_next_lost_worker().await;
         }
+        Box::pin(group.resume_next_staying(&mut drained)).await;
     }
 }
 
@@ -130,18 +134,43 @@ impl Group {
     }
 
     /// Removes the leaving members that are idle, and returns whether any was leaving.
-    async fn retire_leaving(&self) -> bool {
+    async fn retire_leaving(&self, drained: &mut BTreeSet<WorkerId>) -> bool {
         let role = |id| self.node().applied.read().state.member_role(id);
         let mut is_any_leaving = false;
         for replica in self.member_ids() {
             if role(replica) == Some(MemberRole::Leaving) && self.node().is_leader() {
                 is_any_leaving = true;
+                let may_claim = self
+                    .node()
+                    .applied
+                    .read()
+                    .state
+                    .worker(replica)
+                    .is_some_and(|it| it.draining.is_none());
+                if may_claim {
+                    drained.insert(replica);
+                }
                 if let Err(error) = Box::pin(self.retire(replica)).await {
                     tracing::debug!(%replica, %error, "cannot remove a leaving member yet");
                 }
             }
         }
         is_any_leaving
+    }
+
+    /// Resumes a worker in `drained` whose replica is no longer leaving.
+    async fn resume_next_staying(&self, drained: &mut BTreeSet<WorkerId>) {
+        let applied = &self.node().applied;
+        drained.retain(|id| !applied.read().state.is_removed(*id));
+        let staying = drained
+            .iter()
+            .copied()
+            .find(|id| applied.read().state.member_role(*id) != Some(MemberRole::Leaving));
+        let Some(worker) = staying else { return };
+        let origin = self.origin_of_lists();
+        if self.requests.propose(Command::Resume { worker }, Some(&origin)).await.is_ok() {
+            drained.remove(&worker);
+        }
     }
 
     /// Drains a member's worker, and removes the member if that is idle.

@@ -1,6 +1,6 @@
 //! Invites, admits and removes replicas, and records their roles.
 
-use crate::change::{lease, remote_workers};
+use crate::change::remote_workers;
 use crate::record::bounds::at_most;
 use crate::record::{
     Answer, Events, Feature, Invitation, Joiner, Level, MemberRole, MembersChange, MembersRefusal,
@@ -28,7 +28,11 @@ pub(crate) fn apply(state: &mut State, events: &mut Events, change: MembersChang
         MembersChange::Lead { replica } => state.check_not_removed(replica)?,
         MembersChange::RevokeInvitation { hash } => revoke_invitation(state, hash),
         MembersChange::RotateAuthority => {}
-        MembersChange::Assign { replica, role } => return assign(state, events, replica, role),
+        MembersChange::Assign { replica, role } => {
+            state.check_not_removed(replica)?;
+            make_room_for_role(state, replica)?;
+            state.members.roles.insert(replica, role);
+        }
         MembersChange::Forget { replica } => {
             let is_gone = state.workers.get(&replica).is_some_and(|it| {
                 it.remote.is_none() && it.status != WorkerStatus::Running && it.runs.is_empty()
@@ -39,18 +43,6 @@ pub(crate) fn apply(state: &mut State, events: &mut Events, change: MembersChang
         }
     }
     Ok(Reply::Ok)
-}
-
-fn assign(state: &mut State, events: &mut Events, replica: WorkerId, role: MemberRole) -> Answer {
-    state.check_not_removed(replica)?;
-    make_room_for_role(state, replica)?;
-    let was_leaving = state.members.roles.insert(replica, role) == Some(MemberRole::Leaving);
-    let worker = state.workers.get(&replica).filter(|it| it.remote.is_none());
-    match (worker.map(|it| it.draining.is_some()), role == MemberRole::Leaving) {
-        (Some(false), true) => lease::drain(state, events, replica, None),
-        (Some(true), false) if was_leaving => lease::resume(state, events, replica),
-        (Some(_) | None, _) => Ok(Reply::Ok),
-    }
 }
 
 /// Drops the records of voters from a full table. A replica without a record is treated as a voter.

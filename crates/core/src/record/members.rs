@@ -38,7 +38,7 @@ pub enum MembersChange {
     },
     /// Requests a rotation of the certificate authority. The log only records the request.
     RotateAuthority,
-    /// Sets the role that a replica should have. The worker of a leaving replica is drained.
+    /// Sets the role that a replica should have.
     Assign { replica: WorkerId, role: MemberRole },
     /// Drops the worker of a replica that a restore or repair has left behind, unless it is alive or has runs. The id
     /// can be used again.

@@ -101,7 +101,10 @@ impl Model {
                 self.members.invited.retain(|one| one.0 != hash || one.2.is_some());
             }
             MembersChange::RotateAuthority => {}
-            MembersChange::Assign { replica, role } => return self.assign(replica, role),
+            MembersChange::Assign { replica, role } => {
+                self.check_not_removed(replica)?;
+                self.members.roles.insert(replica, role);
+            }
             MembersChange::Forget { replica } => {
                 let is_idle = self.runs_of(replica).is_empty();
                 self.workers.retain(|it| {
@@ -110,18 +113,5 @@ impl Model {
             }
         }
         Ok(Reply::Ok)
-    }
-
-    fn assign(&mut self, replica: WorkerId, role: MemberRole) -> Answer {
-        self.check_not_removed(replica)?;
-        let previous = self.members.roles.insert(replica, role);
-        let Some(w) = self.worker(replica) else { return Ok(Reply::Ok) };
-        if role == MemberRole::Leaving && self.workers[w].draining.is_none() {
-            self.drain(replica, None)
-        } else if role != MemberRole::Leaving && previous == Some(MemberRole::Leaving) {
-            self.resume(replica)
-        } else {
-            Ok(Reply::Ok)
-        }
     }
 }
