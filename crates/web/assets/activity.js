@@ -4,6 +4,7 @@ import { fill, h, s } from "./dom.js";
 import { get, query } from "./api.js";
 import { HOUR, MINUTE, chart, legend, mark, segments, timeAxis } from "./chart.js";
 import { clock, counted, number, span } from "./format.js";
+import { plain } from "./messages.js";
 import { tone } from "./outcomes.js";
 import { ago } from "./time.js";
 import { LOOK_MS, follow } from "./watch.js";
@@ -84,7 +85,7 @@ export function activity() {
     const [step, first] = [length / SLICES, Date.parse(samples[0]?.at ?? "") || until];
     // The few samples of a young replica would be a sliver at the edge.
     const from = Math.max(until - length, Math.min(first - 2 * step, until - length / 4));
-    fill(since, from > until - length && "The chart begins when this replica started.");
+    fill(since, first > until - length + 2 * step && `This replica has no figures from before ${clock(new Date(first).toISOString())}.`);
     return drawChart({ slices: slicesOf(samples, from, step), now, from, until, step, width });
   });
   const element = h("section.card", { id: "activity", "aria-label": "Now" },
@@ -104,7 +105,7 @@ export function activity() {
     const all = [
       figure("Running", "/jobs?status=running,cancel_request", number(now.running), busy.length === 1 ? busy[0].action : busy.length > 1 && counted(busy.length, "action")),
       figure("Waiting", "/queues", number(now.due), backlogs.length === 1 ? backlogs[0].action : backlogs.length > 1 && `${number(backlogs[0].due)} of ${backlogs[0].action}`, kind),
-      figure("Oldest wait", `/queues${query({ text: oldest?.action })}`, oldest ? ago(oldest.oldestDue) : "none", oldest && (oldest.limitedBy?.includes(oldest.action) ? oldest.limitedBy : `${oldest.action}: ${oldest.limitedBy}`), kind),
+      figure("Oldest wait", `/queues${query({ text: oldest?.action })}`, oldest ? ago(oldest.oldestDue) : "none", oldest && plain(oldest.limitedBy?.includes(oldest.action) ? oldest.limitedBy : `${oldest.action}: ${oldest.limitedBy}`), kind),
       figure("Finished a minute", "/jobs", number(Math.round(sum("completionsPerMinute"))), ""),
     ];
     const state = all.map((it) => it.outerHTML).join();

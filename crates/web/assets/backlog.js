@@ -3,6 +3,7 @@
 import { h, keyed } from "./dom.js";
 import { get, query } from "./api.js";
 import { counted, span } from "./format.js";
+import { plain } from "./messages.js";
 import { ago } from "./time.js";
 import { LOOK_MS, follow } from "./watch.js";
 
@@ -43,7 +44,7 @@ export function backlogNotice(action) {
   /** @param {Queue} it */
   const draw = (it) => h("div",
     it.due > 0 && h("p", h("a", { href: `/queues${query({ text: action })}`, "data-name": "queue" }, h("b", counted(it.due, "job is waiting", "jobs are waiting"))),
-      ", the oldest for ", ago(it.oldestDue), `: ${it.limitedBy}`, it.emptyInSeconds === undefined ? ` (${emptyIn(it)}).` : `. The queue will be empty in about ${emptyIn(it)}.`),
+      ", the oldest for ", ago(it.oldestDue), `: ${plain(it.limitedBy)}`, it.emptyInSeconds === undefined ? ` (${emptyIn(it)}).` : `. The queue will be empty in about ${emptyIn(it)}.`),
     it.unresolved > 0 && h("p", h("a", { href: unresolvedJobs(it), "data-name": "unresolved" }, h("b", counted(it.unresolved, "failed job is unresolved", "failed jobs are unresolved")))));
   follow(["jobs", "queues"], async () => {
     /** @type {Queue[]} */

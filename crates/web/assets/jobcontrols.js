@@ -20,7 +20,7 @@ const TIME_LABEL = isUTC ? "UTC" : "local time";
 const latestTry = (id) => get(`/jobs/${id}`, { followRetries: true, versioned: true });
 
 /** @param {Job} it */
-const describe = (it) => ({ version: it.version ?? "", lines: [`try ${short(it.id)}: ${statusName(it.status)}`, `scheduled for ${clock(it.scheduledAt)}`,
+const describe = (it) => ({ version: it.version ?? "", lines: [`try ${short(it.id)}: ${statusName(it.status)}${it.dismissed ? ", dismissed" : ""}`, `scheduled for ${clock(it.scheduledAt)}`,
   ...Object.entries(it.parameters ?? {}).map(([name, value]) => `${name} = ${JSON.stringify(value)}`)] });
 
 /**

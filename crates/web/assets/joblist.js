@@ -107,7 +107,7 @@ async function load() {
   matching.disabled = Boolean(page.isByID || page.refusal);
   const narrowing = conditions({ ...filter, status: undefined, due: undefined, unresolved: undefined });
   drawConditions(page.isByID ? ["job ID"] : narrowing, filter, page.isByID ? 0 : later.jobs.length - retries.length, Boolean(later.next));
-  drawPages({ ...page, jobs }, conditions(filter).length > 0 || later.jobs.length > 0);
+  drawPages({ ...page, jobs }, conditions(filter).length > 0, later.jobs.length > 0);
   await loadCounts(narrowing.length === 0);
 }
 
@@ -122,10 +122,11 @@ function drawConditions(narrowing, filter, later, hasMore) {
     button("Clear", { status, due, unresolved })]);
 }
 
-/** @type {(page: Page, isFiltered: boolean) => void} */
-function drawPages({ jobs, next, refusal }, isFiltered) {
+/** @type {(page: Page, isFiltered: boolean, hasLater: boolean) => void} */
+function drawPages({ jobs, next, refusal }, isFiltered, hasLater) {
   const [isOldest, column] = [isOldestFirst(state), sortedBy(state)];
-  const none = refusal ? h("span.problem", refusal) : next ? "No matches on this page. There are more pages to search." : isFiltered ? "No job matches." : "No jobs yet.";
+  const onlyLater = ["Only jobs that are ", h("a", { href: `/jobs${query(laterTab(state))}` }, "scheduled for later"), " match."];
+  const none = refusal ? h("span.problem", refusal) : next ? "No matches on this page. There are more pages to search." : hasLater ? onlyLater : isFiltered ? "No job matches." : "No jobs yet.";
   const facts = [counted(jobs.length, "job"), behind.length > 0 && `page ${behind.length + 1}`, next && "and more", isOldest && "oldest first", column && `only this page is sorted by ${column.label.toLowerCase()}`];
   fill(summary, jobs.length ? facts.filter(Boolean).join(", ") : none);
   /** @type {(label: string, isPossible: unknown, after: string | undefined, earlier: string[]) => HTMLElement} */

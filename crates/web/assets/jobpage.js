@@ -100,7 +100,7 @@ function headline(it) {
   const [last, ms, since] = [it.attempts.at(-1), runTime(it), runningSince(it)];
   const status = statusName(it.status).replace(/^./, (/** @type {string} */ letter) => letter.toUpperCase());
   if (it.waitDetail?.kind === "not_due") return ["Scheduled for ", time(it.scheduledAt), ago(it.scheduledAt, { before: ", in " })];
-  if (it.status === "waiting") return ["Waiting", it.waitReason && `: ${it.waitReason}`, it.waitDetail && awaited(it, it.waitDetail)];
+  if (it.status === "waiting") return ["Waiting", it.waitReason && `: ${plain(it.waitReason)}`, it.waitDetail && awaited(it, it.waitDetail)];
   if (since) return [`${status} for `, ago(since)];
   const how = it.endDetail || (it.endReason && endReason(it.endReason)) || (last && it.status === "error" && ending(last));
   return [status, it.finishedAt && [" at ", time(it.finishedAt)], ms !== undefined && `, after ${span(ms)}`, how && `: ${plain(how)}`];

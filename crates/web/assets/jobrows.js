@@ -46,7 +46,7 @@ function explanation(job) {
   const last = job.attempts.at(-1);
   const retries = job.retriesTotal - job.retriesLeft;
   const how = job.status !== "done" && (last?.endedAt ? ending(last) : job.endDetail || (job.endReason && endReason(job.endReason)));
-  const facts = [job.waitDetail?.kind !== "not_due" && job.waitReason, how !== job.errorLine && how,
+  const facts = [job.waitDetail?.kind !== "not_due" && plain(job.waitReason), how !== job.errorLine && how,
     job.retryFromID !== job.id && (retries > 0 ? `retry ${retries} of ${job.retriesTotal}` : "a retry"),
     job.attempt > 1 && `attempt ${job.attempt}`, job.retriedByID ? "retried" : job.dismissed && "dismissed"].filter(Boolean).join(", ");
   const error = job.status !== "done" && plain(job.errorLine);

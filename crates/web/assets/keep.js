@@ -1,5 +1,7 @@
 // Keeps the focus and the open lists when a part of the page is drawn again.
 
+import { noteHeir } from "./steady.js";
+
 const CONTROLS = "a, button, input, select, summary, [tabindex]";
 
 /** @param {Element} it */
@@ -19,6 +21,8 @@ export function keep(old) {
   return (drawn) => {
     if (open.includes(true)) drawn.querySelectorAll("details").forEach((it, at) => { it.open ||= open[at]; });
     const heir = active && place >= 0 && namesakes(drawn, active)[place];
-    if (heir instanceof HTMLElement || heir instanceof SVGElement) heir.focus({ preventScroll: true });
+    if (!active || !(heir instanceof HTMLElement || heir instanceof SVGElement)) return;
+    heir.focus({ preventScroll: true });
+    noteHeir(active, heir);
   };
 }

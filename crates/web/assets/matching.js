@@ -16,7 +16,7 @@ const OPERATIONS = {
 /** @type {Record<string, (value: string) => string | false>} */
 const PHRASES = {
   actionText: (it) => `action contains “${it}”`,
-  text: (it) => `parameters contain “${it}”`,
+  text: (it) => (/^[\p{L}\p{N}_.-]+=/u.test(it) ? `parameter ${it}` : `parameters contain “${it}”`),
   status: (it) => it.split(",").map(statusName).join(" or "),
   since: (it) => `scheduled since ${clock(it)}`,
   until: (it) => `scheduled until ${clock(it)}`,
@@ -54,7 +54,7 @@ export function changeMatching(filter, { title = "All matching jobs", only } = {
     filter.withoutNotifications && h("p.faint", "Notification jobs are left out, as in the list."), choice, later, result);
   const operation = () => /** @type {keyof typeof OPERATIONS} */ (choice.querySelector(":checked").value);
   /** @param {Filter[string]} due */
-  const request = (due) => ({ operation: operation(), filter: { ...filter, due, latest: operation() === "delete" ? undefined : filter.latest }, all: said.length === 0 });
+  const request = (due) => ({ operation: operation(), filter: { ...filter, due }, all: said.length === 0 });
   let round = 0;
 
   async function count() {
@@ -79,6 +79,7 @@ export function changeMatching(filter, { title = "All matching jobs", only } = {
     const { verb, kind, effect } = OPERATIONS[operation()];
     const mayBeLater = filter.due === undefined && ["cancel", "delete"].includes(operation()) && (!filter.status || String(filter.status).includes("waiting"));
     fill(result, h("p", h("b.matched", counted(matched, kind)), ` ${effect}`, delayed ? `, including ${number(delayed)} scheduled for later.` : mayBeLater ? ", including any that are scheduled for later." : ".", skipReasons(skipped)),
+      operation() === "delete" && filter.latest && h("p.faint", "Earlier tries stay. To delete them too, tick “Earlier tries” under Filters."),
       ids.length > 0 && h("p.faint", ids.map((id) => [h("a", { href: `/jobs/${id}` }, h("code", short(id, ids))), " "]), matched > ids.length && "…"),
       h("div.buttons", act(`${verb} ${counted(matched, "job")}`, { kind: operation() === "retry" ? "primary" : "danger", disabled: matched === 0 }, () => apply({ ...wanted, selection }, matched, skipped)),
         h("button", { type: "button", onclick: () => box.close() }, "Go back")));

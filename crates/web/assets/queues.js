@@ -6,6 +6,7 @@ import { emptyIn, unresolvedJobs } from "./backlog.js";
 import { counted, number, time } from "./format.js";
 import { held, showContinuingSteps } from "./maintenance.js";
 import { changeMatching } from "./matching.js";
+import { plain } from "./messages.js";
 import { ago } from "./time.js";
 import { LOOK_MS, follow } from "./watch.js";
 
@@ -85,7 +86,7 @@ function cancelButton(queue) {
 
 /** @param {Queue} queue */
 function limit(queue) {
-  if (!queue.paused) return held(queue.maintenance) ?? queue.limitedBy;
+  if (!queue.paused) return held(queue.maintenance) ?? plain(queue.limitedBy);
   return [h("span.pill.warn", "paused"), h("span.why", "since ", time(queue.pausedAt), queue.pausedBy && ` by ${queue.pausedBy}`, queue.pauseReason && `: ${queue.pauseReason}`), held(queue.maintenance)];
 }
 

@@ -5,6 +5,7 @@ import { declare, declareAsShown, get, may, me, query } from "./api.js";
 import { differences, outdated, summary } from "./diff.js";
 import { versioned } from "./edit.js";
 import { textEditor } from "./editor.js";
+import { plain } from "./messages.js";
 import { onSubmit } from "./once.js";
 import { revisionList } from "./sets.js";
 import { go } from "./site.js";
@@ -22,7 +23,7 @@ const asked = new URLSearchParams(location.search);
 const [set, action] = [asked.get("set") ?? "", asked.get("action") ?? ""];
 const main = document.getElementById("main");
 const heading = !set ? "New declarations" : action ? `Edit action ${action}` : `Edit set ${set}`;
-const hint = set ? "Anything you delete here is removed from the cluster. Other sets are not affected." : "Write a jobs file. It is added to the set that it names, and removes nothing.";
+const hint = set ? "Anything you delete here is removed from the cluster. Other sets are not affected." : "Write a jobs file. If its set exists, each action in it replaces the one of that name, with all its schedules. The other actions stay.";
 
 function example() {
   // Set and action names are shared by all teams, so a team's example has its name as a prefix.
@@ -115,14 +116,14 @@ function open(shown) {
     /** @type {Plan | undefined} */
     const plan = await withMarks((request) => edit.send((version) => declare({ ...request, ...version, dryRun: true })));
     if (!plan) return;
-    if (!plan.changed) return void fill(outcome, h("p.pill.good", plan.remaining.length ? `Nothing would change. ${plan.remaining.join(". ")}.` : "The cluster already matches: nothing would change."));
+    if (!plan.changed) return void fill(outcome, h("p.pill.good", plan.remaining.length ? `Nothing would change. ${plain(plan.remaining.join(". "))}.` : "The cluster already matches: nothing would change."));
     const apply = act("Apply", { kind: "primary" }, async () => {
       const isDone = await withMarks((request) => edit.send((version) => declareAsShown({ ...request, ...version }, plan)));
       if (isDone) await leave(pageAfter(plan));
       else if (isDone === false) await preview(true);
       else fill(outcome);
     });
-    fill(outcome, h("div.card", h("h2", "Planned changes"), isAgain && outdated(), h("p.faint", summary(plan)), plan.warnings?.map((it) => h("p.warn", { role: "alert" }, it)),
+    fill(outcome, h("div.card", h("h2", "Planned changes"), isAgain && outdated(), h("p.faint", summary(plan)), plan.warnings?.map((it) => h("p.warn", { role: "alert" }, plain(it))),
       differences(plan.differences.map((it) => it.text), plan.leftOut), h("div.buttons", apply)));
     // A second Enter must not agree to what nobody has read.
     (isAgain ? outcome.querySelector(".diffs") : apply).focus();

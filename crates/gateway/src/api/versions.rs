@@ -26,7 +26,7 @@ pub(crate) fn of_cron(cron: &Cron) -> String {
 }
 
 pub(crate) fn of_job(job: &Job) -> String {
-    of(&(job.id, &job.spec.parameters, job.scheduled_at))
+    of(&(job.id, &job.spec.parameters, job.scheduled_at, job.extra().is_dismissed))
 }
 
 /// Fails if a request expects a version, and `current` returns another.

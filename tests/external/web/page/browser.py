@@ -163,16 +163,24 @@ class Browser:
     def click_twice(self, selector, words, pause=0.45):
         """Clicks the place of an element twice with the pointer, whatever is there the second time."""
         script = """
-            const [selector, words] = arguments;
+            const [selector, words, at] = arguments;
             const all = [...document.querySelectorAll(selector)].filter((it) => !it.disabled && !it.ariaDisabled && it.checkVisibility());
             const found = all.find((it) => it.textContent.includes(words));
+            if (at) return found?.contains(document.elementFromPoint(at.x, at.y));
             found?.scrollIntoView({ block: "center" });
             const box = found?.getBoundingClientRect();
             return box && { x: box.x + box.width / 2, y: box.y + box.height / 2 };
         """
-        place = until(f"{selector} with {words!r} to click", lambda: self.js(script, selector, words))
-        # A key ends the previous gesture, as moving the hand would.
-        self.driver.execute_cdp_cmd("Input.dispatchKeyEvent", {"type": "rawKeyDown", "key": "Shift"})
+
+        def aim():
+            """Moves the pointer onto the element. From then on, the page must keep it there."""
+            if place := self.js(script, selector, words, None):
+                # A key ends the previous gesture, as moving the hand would.
+                self.driver.execute_cdp_cmd("Input.dispatchKeyEvent", {"type": "rawKeyDown", "key": "Shift"})
+                self.pointer("mouseMoved", place)
+            return place and self.js(script, selector, words, place) and place
+
+        place = until(f"{selector} with {words!r} to click", aim)
         self.twice("Input.dispatchMouseEvent", [{"type": it, "button": "left", "clickCount": 1, **place} for it in ("mousePressed", "mouseReleased")], pause)
         # A list does not change under the pointer.
         self.pointer("mouseMoved", {"x": 0, "y": 0})

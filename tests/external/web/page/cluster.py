@@ -48,6 +48,8 @@ command = ["sh", "-c", "echo 'this cannot work' >&2; exit 3"]
 class Cluster:
     """The tests' view of the cluster, which runs while `launcher` is entered. It names replicas by their index."""
 
+    secrets: dict[str, str]
+
     def __init__(self, stint, work):
         self.stint, self.work = stint, pathlib.Path(work)
         self.host = harness.HOST

@@ -92,6 +92,13 @@ def edit_a_job(cluster: Cluster, browser: Browser) -> None:
     save_twice(browser, '+ to = "eve"', lambda: latest("id") == theirs, lambda: "dan" in latest("parameters"))
     browser.until_text("try 3 of 3", "#outcome")
 
+    browser.click(".title button", "Edit and retry")
+    browser.find("dialog textarea")
+    dismissed = latest("id")
+    cluster.call("POST", f"/jobs/{dismissed}/dismiss", at=1)
+    save_twice(browser, "failed, dismissed", lambda: latest("id") == dismissed, lambda: latest("id") != dismissed)
+    browser.until_text("try 4 of 4", "#outcome")
+
 
 def edit_a_set(cluster: Cluster, browser: Browser) -> None:
     def text(name: str) -> str:

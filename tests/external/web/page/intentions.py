@@ -185,8 +185,6 @@ def every_other_control_counts_a_double_click_once(cluster, browser):
         page.twice("^DELETE", (".needs button", "End maintenance"), ("dialog button", "End now"))
         page.go("/alarms")
         page.twice("/test$", ("tr[data-key=once] button", "Send a test"))
-        # The outcome of the test adds lines above the next button.
-        browser.until_text("succeeded", "[data-name=tested]")
         page.twice("/url$", ("tr[data-key=once] button", "New URL"))
         page.go("/workers")
         card = f"[id='{cluster.call('GET', '/workers')['workers'][0]['id']}']"

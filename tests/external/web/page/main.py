@@ -7,6 +7,7 @@ import traceback
 
 from selenium.common import WebDriverException
 
+import aims
 import answers
 import attention
 import conflicts
@@ -32,7 +33,7 @@ import workflows
 from browser import Browser, Chromium
 from cluster import Cluster, until
 
-TESTS = [*attention.FIRST, *roles_and_layout.TESTS, *lists.TESTS, *forms.TESTS, *intentions.TESTS, *answers.TESTS, *conflicts.TESTS, *declarations.TESTS, *operations.TESTS, *logs.TESTS, *maintenance.TESTS, *workflows.TESTS, *history.TESTS, *forgery.TESTS, *operations.CHARTS, *performance.TESTS, *failover.TESTS, *remote_workers.TESTS, *single_sign_on.TESTS, *proxy.TESTS, *tabs.TESTS, *teams.TESTS, *outage.TESTS, *operations.LAST]
+TESTS = [*attention.FIRST, *roles_and_layout.TESTS, *lists.TESTS, *forms.TESTS, *intentions.TESTS, *answers.TESTS, *aims.TESTS, *conflicts.TESTS, *declarations.TESTS, *operations.TESTS, *logs.TESTS, *maintenance.TESTS, *workflows.TESTS, *history.TESTS, *forgery.TESTS, *operations.CHARTS, *performance.TESTS, *failover.TESTS, *remote_workers.TESTS, *single_sign_on.TESTS, *proxy.TESTS, *tabs.TESTS, *teams.TESTS, *outage.TESTS, *operations.LAST]
 
 
 def main():

@@ -37,7 +37,7 @@ pub struct Filter {
     pub parent: Option<JobId>,
     /// Only jobs of this cron.
     pub cron: Option<CronId>,
-    /// Only jobs with this text in their parameters, written as `a=1 b=2`. Case is ignored.
+    /// Only jobs with this text in their parameters. `a=1 b=2` matches whole names and values. Case is ignored.
     pub text: Option<String>,
     /// Only jobs of this priority.
     pub priority: Option<Priority>,
@@ -163,6 +163,16 @@ fn within(
 
 fn has_text(job: &Job, text: &str) -> bool {
     let Some(parameters) = job.worded_parameters() else { return false };
-    let shown: Vec<_> = parameters.iter().map(|(name, value)| format!("{name}={value}")).collect();
-    shown.join(" ").to_lowercase().contains(&text.to_lowercase())
+    let text = text.to_lowercase();
+    let shown: Vec<String> =
+        parameters.iter().map(|(name, value)| format!("{name}={value}").to_lowercase()).collect();
+    let is_name = |name: &str| {
+        !name.is_empty() && name.chars().all(|it| it.is_alphanumeric() || "_-.".contains(it))
+    };
+    if text.split_once('=').is_some_and(|(name, _)| is_name(name)) {
+        shown.contains(&text)
+            || text.split_whitespace().all(|pair| shown.iter().any(|it| it == pair))
+    } else {
+        shown.join(" ").contains(&text)
+    }
 }
