@@ -236,6 +236,8 @@ fn body_fields(
     let read_only = [
         (Operation::ChangeSettings, "replicaID"),
         (Operation::ChangeSettings, "version"),
+        (Operation::PutCron, "version"),
+        (Operation::SetWorkerCapacity, "version"),
         (Operation::SubmitJob, "scheduledDate"),
     ];
     names.extend(
