@@ -16,6 +16,7 @@ use crate::parse::{self, quoted};
 pub(crate) fn read(request: v0::JobFilter) -> Result<Option<Filter>, ApiError> {
     let worker = parse::optional_filter(&request.worker).map(|text| parse::replica(text).ok_or(()));
     let worker = worker.transpose();
+    text("actionText", request.action_text)?;
     let filter = Filter {
         action: parse::optional_filter(&request.action).map(Into::into),
         actions: None,
