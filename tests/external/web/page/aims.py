@@ -91,7 +91,7 @@ def a_search_matches_whole_parameters(cluster: Cluster, browser: Browser) -> Non
     with post_office(cluster):
         wanted, *_ = (
             cluster.submit("send-mail", parameters=it, delay="20h")
-            for it in [{"order": "7"}, {"order": "70"}, {"order": "7 8"}, {"reorder": "7"}]
+            for it in [{"order": "7"}, {"order": "70"}, {"order": "7 8"}, {"status": "reorder=7"}]
         )
         browser.sign_in(cluster.url(0), cluster.secrets["operator"], "/jobs?set=post&text=Order%3D7")
         browser.until_text("Only jobs that are scheduled for later match.", ".under")

@@ -15,7 +15,6 @@ from typing import Any
 
 from django import db
 from django.core.signals import got_request_exception, request_started
-from django.dispatch import receiver
 
 from .._commit import POSTGRES_WRITER_ID, Submit, after_count, is_aborted, is_idle, report_dropped, submit_all
 
@@ -136,14 +135,12 @@ def close_if_unusable_or_obsolete(connection: Any, original: Callable[[], None])
     submit_all(take_late_jobs(connection))
 
 
-@receiver(request_started)
 def forget_commits(**_: object) -> None:
     """Keeps a request's jobs from counting as late because an earlier request has committed."""
     for connection in db.connections.all(initialized_only=True):
         connection.run_commit_hooks_on_set_autocommit_on = False
 
 
-@receiver(got_request_exception)
 def drop_jobs_of_failed_request(**_: object) -> None:
     """Drops the jobs that have no uncommitted row to follow. Django has handled the exception when the request ends."""
     for connection in db.connections.all(initialized_only=True):
@@ -185,3 +182,7 @@ def report_abandoned(hooks: list[Hook]) -> None:
 @atexit.register
 def report_open_connections() -> None:
     report_abandoned([hook for connection in wrapped for hook in abandonable_hooks(connection)])
+
+
+request_started.connect(forget_commits)
+got_request_exception.connect(drop_jobs_of_failed_request)
