@@ -180,7 +180,7 @@ impl Fault {
 }
 
 /// The names of all faults and disruptive operations. A test checks that each one occurs in some seed.
-pub(crate) const KINDS: [&str; 58] = [
+pub(crate) const KINDS: [&str; 59] = [
     "power cut",
     "kill",
     "cut",
@@ -238,6 +238,7 @@ pub(crate) const KINDS: [&str; 58] = [
     "prefetched job lost",
     "team queue full",
     "secret delivered",
+    "started in the place of a waiter",
     "secret key rotated",
 ];
 

@@ -240,7 +240,11 @@ fn watch_run_limits(command: &Command, outcome: &Outcome, after: &State) -> Chec
         let action = &job.spec.action;
         let rule = after.rule(&RuleKey::Limits(action.clone())).map(|declared| &declared.rule);
         let (Some(Rule::Limits(_, limits)), Some(_)) = (rule, job.workflow_run()) else { continue };
-        let running = u64::try_from(after.queue_of(action).running).expect("a small number");
+        // A run that a restore holds has no slot.
+        let held = after.jobs().filter(|it| it.spec.action == *action && it.hold().is_some());
+        let held = held.filter(|it| it.status.is_running()).count();
+        let running = after.queue_of(action).running.saturating_sub(held);
+        let running = u64::try_from(running).expect("a small number");
         let is_within = limits.own.max_running.is_none_or(|max| running <= max.get().into());
         let is_borrower = after.loans().any(|loan| loan.borrowers.contains(&job.id));
         ensure(is_within || is_borrower, || {
