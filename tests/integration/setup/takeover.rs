@@ -46,8 +46,11 @@ fn the_page_leads_through_takeover_and_failback() {
     for job in jobs {
         site.admin(&["job", "wait", &job]).succeeds();
     }
-    let workers = site.admin_json(&["worker", "list"]).expect("no workers");
-    assert_eq!(workers["workers"].as_array().map(Vec::len), Some(3), "{workers}");
+    // The worker of a removed replica is listed until its lease has expired.
+    wait_for("the standby's worker to leave", || {
+        let workers = site.admin_json(&["worker", "list"]).expect("no workers");
+        (workers["workers"].as_array().map(Vec::len) == Some(3)).ok_or(workers)
+    });
 }
 
 #[test]
