@@ -2,7 +2,7 @@
 //!
 //! A replica gives way by itself only if its side has no leader, and has done nothing since the repair that split the two.
 //! The original cluster, without a leader, also gives way to a repair by 0.4.0, whose time is unknown.
-//! In every other case each side may have work that the other lacks. Both then go on, and the operator is told to save one
+//! In every other case each side may have work that the other lacks. Both then go on, and an alert advises saving one
 //! before emptying it.
 
 use std::collections::BTreeMap;
