@@ -301,7 +301,7 @@ fn settle_resurrected(state: &mut State, events: &mut Events, id: WorkerId) {
 /// Returns the jobs with this status that the worker ran last, except those that only wait for their
 /// children.
 fn jobs_of(state: &State, worker: WorkerId, status: Status) -> Vec<JobId> {
-    let keys = state.index.keys(None, Some(worker)).into_iter().flatten();
+    let keys = state.index.keys(None, Some(worker)).iter();
     keys.filter_map(|key| state.jobs.get(&key.id))
         .filter(|job| job.status == status && job.extra().ending.is_none())
         .map(|job| job.id)

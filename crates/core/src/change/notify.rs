@@ -221,7 +221,7 @@ fn has_free_space(state: &State, notifier: &Notifier) -> bool {
     } else {
         limits::NOTIFICATIONS_OVER_QUOTA_MAX
     };
-    state.meter.may_notify() && live.iter().all(|jobs| jobs.len() < max)
+    state.meter.may_notify() && live.len() < max
 }
 
 fn send(state: &mut State, events: &mut Events, notifier: &Notifier, what: &Notification) {

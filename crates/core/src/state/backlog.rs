@@ -15,7 +15,7 @@ impl State {
         let first = shape.and_then(|(_, shape, _)| self.queue.jobs_of(action, shape).next());
         // Jobs that wait for their concurrency key are not in the line of their shape.
         let oldest = || {
-            let keys = self.index.keys(Some(action), None).into_iter().flatten();
+            let keys = self.index.keys(Some(action), None).iter();
             keys.filter_map(|key| self.jobs.get(&key.id)).find(|job| job.is_claimable())
         };
         first.and_then(|id| self.jobs.get(&id)).or_else(oldest)

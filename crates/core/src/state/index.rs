@@ -42,6 +42,7 @@ fn graph_of(job: &Job) -> Option<Graph> {
 pub(crate) struct Index {
     /// The actions that have jobs. This key is the only name in the index, so a rename moves one entry.
     by_action: BTreeMap<ActionName, ActionJobs>,
+    all: Keys,
     by_worker: BTreeMap<WorkerId, Keys>,
     /// The jobs that are pinned to one worker.
     pinned: BTreeSet<Pin>,
@@ -66,6 +67,7 @@ struct ActionJobs {
 impl Index {
     pub(crate) fn insert(&mut self, job: &Job) {
         let key = ListKey::of(job);
+        self.all.insert(key);
         self.set_worker(key, None, job.extra().worker);
         self.pinned.extend(pin_of(job));
         *self.statuses.entry(job.status).or_default() += 1;
@@ -91,6 +93,7 @@ impl Index {
 
     pub(crate) fn remove(&mut self, job: &Job) {
         let key = ListKey::of(job);
+        self.all.remove(&key);
         self.set_worker(key, job.extra().worker, None);
         if let Some(pin) = pin_of(job) {
             self.pinned.remove(&pin);
@@ -287,15 +290,13 @@ impl Index {
         }
     }
 
-    /// Returns disjoint key sets that together cover the live jobs of this action and worker. If a worker is
-    /// given, they also include its jobs of other actions.
-    pub(crate) fn keys(&self, action: Option<&str>, worker: Option<WorkerId>) -> Vec<&Keys> {
+    /// Returns the live jobs of this worker, or else of this action, or else all of them.
+    pub(crate) fn keys(&self, action: Option<&str>, worker: Option<WorkerId>) -> &Keys {
+        static NONE: Keys = Keys::new();
         match (worker, action) {
-            (Some(worker), _) => self.by_worker.get(&worker).into_iter().collect(),
-            (None, Some(action)) => {
-                self.by_action.get(action).map(|own| &own.keys).into_iter().collect()
-            }
-            (None, None) => self.by_action.values().map(|own| &own.keys).collect(),
+            (Some(worker), _) => self.by_worker.get(&worker).unwrap_or(&NONE),
+            (None, Some(action)) => self.by_action.get(action).map_or(&NONE, |own| &own.keys),
+            (None, None) => &self.all,
         }
     }
 }

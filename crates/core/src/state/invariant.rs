@@ -225,11 +225,11 @@ fn check_job(state: &State, job: &Job) -> Result<(), Violation> {
             return Err(Violation::RunWithoutWorker(job.id));
         }
     }
-    let in_list =
-        |action, worker| state.index.keys(action, worker).iter().any(|keys| keys.contains(&key));
+    let in_list = |action, worker| state.index.keys(action, worker).contains(&key);
     let is_for_cron =
         |id| state.index.of_cron(&job.spec.action, id).is_some_and(|jobs| jobs.contains(&job.id));
-    let is_listed = in_list(Some(job.spec.action.as_str()), None)
+    let is_listed = in_list(None, None)
+        && in_list(Some(job.spec.action.as_str()), None)
         && job.extra().worker.is_none_or(|worker| in_list(None, Some(worker)))
         && job.extra().cron.is_none_or(|cron| is_for_cron(cron.id));
     if !is_listed {

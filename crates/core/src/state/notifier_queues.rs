@@ -43,7 +43,7 @@ impl State {
         if self.team_of_action(&notifier.action).is_some() {
             return 0;
         }
-        self.index.keys(Some(&notifier.action), None).iter().map(|keys| keys.len()).sum()
+        self.index.keys(Some(&notifier.action), None).len()
     }
 
     /// Returns the team that each queued message is about, newest first.
@@ -51,7 +51,7 @@ impl State {
         &'a self,
         notifier: &'a Notifier,
     ) -> impl Iterator<Item = Option<&'a TeamName>> {
-        let keys = self.index.keys(Some(&notifier.action), None).into_iter().flatten();
+        let keys = self.index.keys(Some(&notifier.action), None).iter();
         keys.rev().take(NOTIFICATIONS_WAITING_MAX).map(|key| {
             let parameters = self.jobs.get(&key.id)?.spec.parameters.as_ref()?;
             match parameters.get("check")? {

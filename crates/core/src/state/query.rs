@@ -250,16 +250,15 @@ impl State {
         }
         let mut scan = Scan::default();
         let Some(bounds) = bounds(filter, order, after) else { return scan };
-        // There is no global index, so merge the per-action ones.
         let take = |keys: &mut btree_set::Range<'_, ListKey>| match order {
             Order::NewestFirst => keys.next_back().copied(),
             Order::OldestFirst => keys.next().copied(),
         };
         let lists = match (&filter.actions, &filter.action, filter.worker) {
             (Some(all), None, None) => {
-                all.iter().flat_map(|one| self.index.keys(Some(one), None)).collect()
+                all.iter().map(|one| self.index.keys(Some(one), None)).collect()
             }
-            _ => self.index.keys(filter.action.as_deref(), filter.worker),
+            _ => vec![self.index.keys(filter.action.as_deref(), filter.worker)],
         };
         let heads = lists.into_iter().filter_map(|keys| {
             let mut keys = keys.range(bounds);

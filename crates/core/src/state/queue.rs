@@ -366,11 +366,11 @@ impl State {
     /// Returns the queue status of an action. An unknown action has an empty queue.
     pub fn queue_of(&self, action: &str) -> QueueStatus {
         let keys = self.index.keys(Some(action), None);
-        let live = keys.iter().map(|keys| keys.len()).sum::<usize>();
+        let live = keys.len();
         let due = self.queue.len_of(action) + self.holds.count_of(action);
         let running = self.index.running_of(action);
         // Without due jobs, the search below would scan all scheduled jobs in vain.
-        let jobs = keys.into_iter().filter(|_| due > 0).flatten();
+        let jobs = keys.iter().take(if due > 0 { live } else { 0 });
         let mut oldest_due = None;
         for job in jobs.filter_map(|key| self.jobs.get(&key.id)).filter(|job| job.is_claimable()) {
             let since = if job.is_for_past_tick() { job.created_at } else { job.due_since() };

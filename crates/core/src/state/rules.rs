@@ -221,7 +221,7 @@ impl State {
 
     /// Rebuilds the subqueues of an action.
     pub(super) fn requeue_action(&mut self, action: &str, per_key: Option<PerKey>) {
-        let keys = self.index.keys(Some(action), None).into_iter().flatten();
+        let keys = self.index.keys(Some(action), None).iter();
         let jobs = keys.filter_map(|key| self.jobs.get(&key.id)).map(Arc::as_ref);
         let jobs = jobs.filter(|job| !self.later.contains(&ListKey::due(job)));
         self.queue.set_per_key(action, per_key, jobs);

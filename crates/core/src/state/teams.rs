@@ -293,8 +293,7 @@ impl State {
             let (mut waiting, mut load) = (0, Load::default());
             for action in &account.actions {
                 teams.owners.insert(action.clone(), account.name.clone());
-                let keys = self.index.keys(Some(action), None);
-                waiting += keys.iter().map(|keys| keys.len()).sum::<usize>();
+                waiting += self.index.keys(Some(action), None).len();
                 load.replace(Load::default(), self.loads.get(action).copied().unwrap_or_default());
             }
             teams.usage.insert(account.name.clone(), TeamUsage { running: 0, waiting, load });

@@ -40,9 +40,7 @@ fn ten_times_the_size_costs_about_the_same() {
         let [few, many] = [40, 400].map(|count| costs(Level::NEWEST, fill, count));
         for (operation, few) in few {
             let many = many[operation];
-            // It merges the lists of the actions. An index of all jobs would cost each job 40 bytes.
-            let is_merge = operation == "list" && what.contains("actions");
-            if many > 2 * few + 1_024 && !is_merge {
+            if many > 2 * few + 1_024 {
                 faults.push(format!("{operation}: {few}, and {many} with more {what}"));
             }
         }
