@@ -144,14 +144,7 @@ impl Group {
             Ok(Err(refusal)) => {
                 tracing::warn!(%refusal, level = to.get(), "cannot raise the feature level");
             }
-            Ok(Ok(_)) => {
-                tracing::info!(level = to.get(), "raised the cluster's feature level");
-                if to.supports(Feature::LastingWork)
-                    && let Err(error) = self.requests.complete_old_retries().await
-                {
-                    tracing::warn!(%error, "some retries keep their previous settings");
-                }
-            }
+            Ok(Ok(_)) => tracing::info!(level = to.get(), "raised the cluster's feature level"),
             Err(error) => {
                 tracing::warn!(%error, level = to.get(), "cannot raise the feature level");
             }
@@ -161,6 +154,8 @@ impl Group {
 
 /// Raises the cluster's feature level whenever this replica is the leader and all members allow it.
 pub(crate) async fn run(group: Arc<Group>) {
+    // The leader that has raised the level may have stopped before it completed the retries.
+    let mut are_retries_complete = false;
     loop {
         let is_serving = group.requests.level() >= Level::FLOOR;
         tokio::time::sleep(if is_serving { LEVEL_CHECK_INTERVAL } else { FLOOR_CHECK_INTERVAL })
@@ -171,6 +166,15 @@ pub(crate) async fn run(group: Arc<Group>) {
         {
             group.refresh_joiners(to).await;
             group.raise_level(to).await;
+        }
+        if !are_retries_complete
+            && group.node().is_leader()
+            && group.requests.level().supports(Feature::LastingWork)
+        {
+            match group.requests.complete_old_retries().await {
+                Ok(()) => are_retries_complete = true,
+                Err(error) => tracing::warn!(%error, "cannot update the settings of retries yet"),
+            }
         }
     }
 }

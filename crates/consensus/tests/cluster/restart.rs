@@ -1,8 +1,8 @@
 //! Tests that a full cluster restart recovers everything from disk.
 
 use stint_consensus::LogRetention;
-use stint_core::{Command, Job, Status};
-use stint_test_replicas::{FakeWorker, LONG, propose, read, submit};
+use stint_core::{Command, Job, JobId, JobSpec, NewJob, Status, Timeout};
+use stint_test_replicas::{FakeWorker, LONG, propose, read, registration, submit};
 
 use crate::harness::{Cluster, SHORT, assert_all_lines, timing, until};
 
@@ -25,6 +25,33 @@ async fn the_cluster_restarts_from_checkpoints() {
         until("the log to be purged", async || cluster.node(number).log.purged().is_some()).await;
     }
     restart(&mut cluster, &jobs).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_later_leader_completes_retries_of_level_9() {
+    let mut cluster = Cluster::start(timing(), LogRetention::default()).await;
+    let replica = cluster.replica(0);
+    let mut new = registration(replica.id(), ["say"]);
+    let offer = new.actions.get_mut("say").expect("an offer");
+    offer.defaults.deadline = Timeout::parse("1h").expect("a duration");
+    let fake = FakeWorker::register_as(replica, new).await;
+    let id = submit(replica).await;
+    fake.run(replica, id, &[], 1).await;
+    let first = read(replica, id).await;
+    // Level 9 stores the default of the first try as if the retry had set it.
+    let id = JobId::from_bytes([0xee; 16]);
+    let retry =
+        replica.with_state(|state| state.retry_of(&first, id, state.sequence(), state.now()));
+    let spec =
+        JobSpec { deadline: Timeout::parse("1s").expect("a duration"), ..retry.spec.clone() };
+    propose(replica, Command::Submit(NewJob { spec, ..retry })).await;
+
+    cluster.stop_all().await;
+    cluster.start_all().await;
+    until("the current deadline", async || {
+        read(cluster.replica(0), id).await.spec.deadline == first.spec.deadline
+    })
+    .await;
 }
 
 /// Creates done, canceled, deleted, waiting and running jobs.
