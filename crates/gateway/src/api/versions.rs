@@ -7,7 +7,7 @@
 use std::fmt::Debug;
 
 use sha2::{Digest as _, Sha256};
-use stint_core::{Cron, Job, State};
+use stint_core::{Cron, CronPolicy, Job, State};
 use tokio::sync::SemaphorePermit;
 
 use super::{Api, ApiError};
@@ -22,7 +22,9 @@ pub(crate) fn of(value: &impl Debug) -> String {
 }
 
 pub(crate) fn of_cron(cron: &Cron) -> String {
-    of(&(cron.id, &cron.spec, cron.retries, &cron.schedule, &cron.time_zone, &cron.policy))
+    // A response spells out the default window, so posting it back stores that.
+    let policy = (cron.policy.window(), CronPolicy { window: None, ..cron.policy.clone() });
+    of(&(cron.id, &cron.spec, cron.retries, &cron.schedule, &cron.time_zone, policy))
 }
 
 pub(crate) fn of_job(job: &Job) -> String {

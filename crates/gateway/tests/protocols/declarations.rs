@@ -303,10 +303,6 @@ async fn next_run_skips_excluded_calendar_days() {
     let predicted = cluster.get("/api/v0/schedules/next?action=noop&n=1").await.json();
     assert_eq!(predicted["ticks"], json!([next]));
     let again = put(cron.clone()).await.json();
-    assert_eq!(put(again.clone()).await.json(), again);
-    // The first post stores the defaults that the response has spelled out, which is a new version.
-    let mut cron = cron;
-    cron["version"] = again["version"].clone();
     assert_eq!(again, cron, "posting a cron back must not change it");
 
     let mut client = CronsClient::new(channel(&cluster).await);
