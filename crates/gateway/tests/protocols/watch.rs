@@ -1,5 +1,7 @@
 //! The watch stream over both protocols.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
 use stint_gateway::Config;
 use stint_proto::v0;
@@ -230,7 +232,9 @@ async fn submit_large(cluster: &TestCluster, count: usize) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn compacted_error_includes_the_oldest_index() {
-    let cluster = TestCluster::start().await;
+    // The slow reader pauses for all submissions, and the gateway would close a connection that is stalled for 30 s.
+    let config = Config { write_timeout: Duration::from_hours(1), ..Config::default() };
+    let cluster = TestCluster::with(config).await;
     cluster.register_worker(&[]).await;
     let mut slow = Lines::ask(&cluster, "?from=0", "").await;
     // More than the event ring and all socket buffers can hold.
