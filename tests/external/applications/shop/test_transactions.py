@@ -7,13 +7,20 @@ import os
 import random
 import sys
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, closing, suppress
 from typing import Any
+from wsgiref.util import setup_testing_defaults
 
 import pytest
+from asgiref.sync import sync_to_async
 from django import db
-from django.core import signals
+from django.core import exceptions, signals
+from django.core.handlers.asgi import ASGIHandler
+from django.core.handlers.wsgi import WSGIHandler
 from django.db import transaction
+from django.http import Http404, HttpRequest, HttpResponse
+from django.test import override_settings
+from django.urls import path
 from postgres import Postgres
 from shop.probes import echo
 from sqlalchemy import Engine, create_engine, text
@@ -28,6 +35,8 @@ from stint.testing import Eager
 SEED = int(os.environ.get("SEED") or random.randrange(2**32))
 PROGRAMS = 150
 URL = "postgresql+psycopg://"
+# The exceptions that Django turns into each status. The success comes last, so it would commit what a failure has left.
+ERRORS = {404: Http404, 403: exceptions.PermissionDenied, 400: exceptions.BadRequest, 500: KeyError, 200: None}
 ids = itertools.count()
 
 
@@ -231,22 +240,87 @@ def test_a_job_after_a_manual_commit_is_submitted(
 
 
 @pytest.mark.parametrize("max_age", [0, None])
-@pytest.mark.parametrize("has_raised", [False, True])
-def test_a_request_that_fails_or_never_commits_submits_nothing(
-    engine: Engine, stint_eager: Eager, monkeypatch: pytest.MonkeyPatch, max_age: int | None, has_raised: bool
+def test_a_request_that_never_commits_submits_nothing(
+    engine: Engine, stint_eager: Eager, monkeypatch: pytest.MonkeyPatch, max_age: int | None
 ) -> None:
     for key, value in {"AUTOCOMMIT": False, "CONN_MAX_AGE": max_age}.items():
         monkeypatch.setitem(db.connection.settings_dict, key, value)
     db.connection.connect()
     note.submit_on_commit(1)
     transaction.commit()
-    if not has_raised:
-        signals.request_started.send(None)
+    signals.request_started.send(None)
     note.submit_on_commit(2)
-    if has_raised:
-        signals.got_request_exception.send(None, request=None)
     signals.request_finished.send(None)
     assert submitted(stint_eager) == [1]
+
+
+def view(request: HttpRequest, style: str, status: int) -> HttpResponse:
+    """Adds a job, and then raises the error of `status`. A `late` job follows a commit, and the others have a row."""
+    if style == "late":
+        transaction.commit()
+    else:
+        db.connection.cursor().execute("insert into rows values (%s)", [status])
+    note.submit_on_commit(status)
+    if error := ERRORS[status]:
+        raise error
+    if style == "manual":
+        transaction.commit()
+    return HttpResponse()
+
+
+async def async_view(request: HttpRequest, style: str, status: int) -> HttpResponse:
+    inner = transaction.atomic(view) if style == "atomic" else view
+    return await sync_to_async(inner)(request, style, status)
+
+
+urlpatterns = [
+    path("sync/<style>/<int:status>", view),
+    path("async/<style>/<int:status>", transaction.non_atomic_requests(async_view)),
+]
+
+
+def get_by_wsgi(url: str) -> int:
+    """Calls Django as a server does. Its test client would keep the connections open."""
+    environment: dict[str, Any] = {"PATH_INFO": url}
+    setup_testing_defaults(environment)
+    with closing(WSGIHandler()(environment, lambda *_: None)) as response:
+        return int(response.status_code)
+
+
+def get_by_asgi(url: str) -> int:
+    async def get() -> int:
+        received: asyncio.Queue[Any] = asyncio.Queue()
+        sent: asyncio.Queue[Any] = asyncio.Queue()
+        received.put_nowait({"type": "http.request"})
+        scope = {"type": "http", "method": "GET", "path": url, "headers": [(b"host", b"localhost")]}
+        await ASGIHandler()(scope, received.get, sent.put)
+        return int(sent.get_nowait()["status"])
+
+    return asyncio.run(get())
+
+
+@pytest.mark.parametrize("kind", ["sync", "async"])
+@pytest.mark.parametrize("style", ["atomic", "manual", "late"])
+@pytest.mark.parametrize(("get", "max_age"), [(get_by_wsgi, 0), (get_by_wsgi, None), (get_by_asgi, 0)])
+def test_a_request_that_raises_submits_nothing(
+    engine: Engine,
+    stint_eager: Eager,
+    monkeypatch: pytest.MonkeyPatch,
+    get: Callable[[str], int],
+    max_age: int | None,
+    style: str,
+    kind: str,
+) -> None:
+    keys = {"ATOMIC_REQUESTS": style == "atomic", "AUTOCOMMIT": style == "atomic", "CONN_MAX_AGE": max_age}
+    for key, value in keys.items():
+        monkeypatch.setitem(db.connection.settings_dict, key, value)
+    with override_settings(ROOT_URLCONF=__name__):
+        assert [get(f"/{kind}/{style}/{status}") for status in ERRORS] == list(ERRORS)
+    with engine.connect() as connection:
+        rows = list(connection.scalars(text("select id from rows")))
+    # Without autocommit, Django leaves the rows of a failed request in the transaction of a persistent connection.
+    jobs = sorted(ERRORS) if (style, max_age) == ("manual", None) else [200]
+    assert (submitted(stint_eager), sorted(rows)) == (jobs, [] if style == "late" else jobs)
 
 
 def test_a_job_between_a_commit_and_a_lost_write_raises(engine: Engine, stint_eager: Eager) -> None:

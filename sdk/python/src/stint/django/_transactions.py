@@ -1,7 +1,8 @@
 """Defers jobs until Django's transactions commit.
 
 A job is among the connection's `on_commit` hooks, so that Django drops it after a rollback and a `TestCase` can capture
-it. Django calls no hook after one that raises, and none at a manual `commit()`, so those methods are wrapped.
+it. Django calls no hook after one that raises, and none at a manual `commit()`, so those methods are wrapped. So is
+the function that turns an exception into a response, because no signal reports `Http404` and its like.
 """
 
 import atexit
@@ -10,16 +11,20 @@ import sys
 import weakref
 from collections.abc import Callable
 from contextlib import suppress
+from contextvars import ContextVar
 from dataclasses import dataclass
 from typing import Any
 
 from django import db
-from django.core.signals import got_request_exception, request_started
+from django.core.handlers import exception
+from django.core.signals import request_started
 
 from .._commit import POSTGRES_WRITER_ID, Submit, after_count, is_aborted, is_idle, report_dropped, submit_all
 
 # The connections whose methods are wrapped.
 wrapped: weakref.WeakSet[Any] = weakref.WeakSet()
+# The connections that have got jobs in this request. Under ASGI, its exceptions are handled in another thread.
+used: ContextVar[frozenset[Any]] = ContextVar("stint_connections", default=frozenset())
 
 
 @dataclass
@@ -29,6 +34,7 @@ class Hook:
     is_manual: bool
     follows_commit: bool
     is_pending: bool = True
+    has_request_failed: bool = False
 
     def __call__(self) -> None:
         if self.is_pending:
@@ -72,6 +78,7 @@ def on_commit(submit: Submit) -> None:
 
 def after_commits(connections: list[Any], submit: Submit) -> None:
     count_commit = after_count(len(connections), submit)
+    used.set(used.get().union(connections))
     for connection in connections:
         if not connection.in_atomic_block:
             # A new connection starts without hooks.
@@ -141,23 +148,24 @@ def forget_commits(**_: object) -> None:
         connection.run_commit_hooks_on_set_autocommit_on = False
 
 
-def drop_jobs_of_failed_request(**_: object) -> None:
-    """Drops the jobs that have no uncommitted row to follow. Django has handled the exception when the request ends."""
-    for connection in db.connections.all(initialized_only=True):
-        hooks = [] if connection.in_atomic_block else pending_hooks(connection)
-        for hook in hooks:
-            hook.follows_commit = False
-        if hooks and not may_have_written(connection):
-            remove(connection, hooks)
+def response_for_exception(original: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
+    """Marks the jobs of a failed request, because Django has handled the exception when the request ends."""
+    for connection in used.get():
+        for hook in [] if connection.in_atomic_block else pending_hooks(connection):
+            hook.follows_commit, hook.has_request_failed = False, True
+    return original(*args, **kwargs)
 
 
 def take_late_jobs(connection: Any) -> list[Hook]:
-    """Removes the jobs that were added after the last manual commit, unless something was written since."""
-    late = [hook for hook in abandonable_hooks(connection) if hook.follows_commit]
+    """Removes the jobs that were added after the last manual commit, unless something was written since.
+
+    Returns them, apart from those of a failed request.
+    """
+    late = [hook for hook in abandonable_hooks(connection) if hook.follows_commit or hook.has_request_failed]
     if not late or may_have_written(connection):
         return []
     remove(connection, late)
-    return late
+    return [hook for hook in late if hook.follows_commit]
 
 
 def abandonable_hooks(connection: Any) -> list[Hook]:
@@ -185,4 +193,4 @@ def report_open_connections() -> None:
 
 
 request_started.connect(forget_commits)
-got_request_exception.connect(drop_jobs_of_failed_request)
+exception.response_for_exception = functools.partial(response_for_exception, exception.response_for_exception)
