@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use stint_client::{Code, Error, v0};
+use stint_core::Parameters;
 use stint_schedule::Schedule;
 
 use super::Caller;
@@ -51,7 +52,6 @@ fn changes(existing: &v0::Cron, wanted: &v0::PutCronRequest) -> Vec<String> {
         (name, or_default(old, default), or_default(new, default))
     };
     let amounts = |map: &Option<v0::CapacityMap>| join_pairs(map.as_ref().map(|map| &map.entries));
-    let parameters = |map: &Option<v0::StringMap>| join_pairs(map.as_ref().map(|map| &map.entries));
     let is_paused = wanted.paused.unwrap_or(existing.is_paused);
     let fields = [
         text("schedule", &existing.schedule, schedule, ""),
@@ -84,7 +84,11 @@ fn changes(existing: &v0::Cron, wanted: &v0::PutCronRequest) -> Vec<String> {
             retries(wanted.retries, wanted.no_retries),
         ),
         ("capacity", amounts(&existing.capacity_map), amounts(&wanted.capacity_map)),
-        ("parameters", parameters(&existing.parameters), parameters(&wanted.parameters)),
+        (
+            "parameters",
+            parameters(existing.parameters.as_ref()),
+            parameters(wanted.parameters.as_ref()),
+        ),
         text("deadline", &existing.deadline, &wanted.deadline, "none"),
         text("stop timeout", &existing.stop_timeout, &wanted.stop_timeout, "none"),
         ("paused", existing.is_paused.to_string(), is_paused.to_string()),
@@ -98,6 +102,13 @@ fn changes(existing: &v0::Cron, wanted: &v0::PutCronRequest) -> Vec<String> {
 
 fn retries(count: u32, is_disabled: bool) -> String {
     if count == 0 && !is_disabled { "the action's default".to_owned() } else { count.to_string() }
+}
+
+/// Lists the parameters, apart from the one that the cluster adds to record their version.
+fn parameters(map: Option<&v0::StringMap>) -> String {
+    let mut all = map.map_or_default(|map| map.entries.clone());
+    all.remove(Parameters::VERSION);
+    join_pairs(Some(&all))
 }
 
 fn join_pairs(map: Option<&BTreeMap<String, impl std::fmt::Display>>) -> String {
@@ -142,6 +153,14 @@ mod tests {
             "  parameters: A=\u{fffd}b becomes none",
         ];
         assert_eq!(changes(&existing_cron(), &wanted), expected);
+    }
+
+    #[test]
+    fn the_recorded_version_is_not_a_change() {
+        let entries = [(Parameters::VERSION.to_owned(), "1".to_owned())].into();
+        let existing = v0::Cron { parameters: Some(v0::StringMap { entries }), ..existing_cron() };
+        let found = changes(&existing, &v0::PutCronRequest::default());
+        assert!(!found.concat().contains("parameters"), "{found:?}");
     }
 
     #[test]
