@@ -103,20 +103,16 @@ async fn run(client: &Client, words: &[&str]) -> Result<(), Error> {
         }
         ["watch", action] => watch(client, action).await?,
         ["cancel", id] => client.cancel_job(id).await?,
-        ["raw", _, method] => Box::pin(raw(client, method)).await?,
+        ["raw", _, method, ref key @ ..] => Box::pin(raw(client, method, key.concat())).await?,
         ["run-cron", action] => println!("- {}", client.run_cron(action).await?.id),
         _ => panic!("unknown command {words:?}"),
     }
     Ok(())
 }
 
-/// Calls a method with an empty request.
-async fn raw(client: &Client, method: &str) -> Result<(), Error> {
-    fn default<T: Default>() -> T {
-        T::default()
-    }
+/// Calls a method with an empty request. Only the calls that generate no key get `idempotency_key`.
+async fn raw(client: &Client, method: &str, idempotency_key: String) -> Result<(), Error> {
     match method {
-        "GetJob" => client.get_job("").await.map(drop),
         "SubmitJob" => client.submit_job(default()).await.map(drop),
         "SubmitJobs" => client
             .submit_jobs(v0::SubmitJobsRequest { jobs: vec![default()], ..default() })
@@ -124,7 +120,9 @@ async fn raw(client: &Client, method: &str) -> Result<(), Error> {
             .map(drop),
         "RetryJob" => client.retry(default()).await.map(drop),
         "ResumeJob" => client.resume_job_with(default()).await.map(drop),
-        "BulkJobs" => client.bulk_jobs(default()).await.map(drop),
+        "BulkJobs" => {
+            client.bulk_jobs(v0::BulkJobsRequest { idempotency_key, ..default() }).await.map(drop)
+        }
         "CancelJob" => client.cancel_job("").await.map(drop),
         "DeleteJob" => client.delete_job("").await.map(drop),
         "DismissJob" => client.dismiss_job("").await.map(drop),
@@ -134,7 +132,11 @@ async fn raw(client: &Client, method: &str) -> Result<(), Error> {
         "DeleteCron" => client.delete_cron("").await.map(drop),
         "PauseCron" => client.pause_cron("").await.map(drop),
         "ResumeCron" => client.resume_cron("").await.map(drop),
-        "RunCron" => client.run_cron("").await.map(drop),
+        "RunCron" => client
+            .cron("", "")
+            .run_with(v0::RunCronRequest { idempotency_key, ..default() })
+            .await
+            .map(drop),
         "StartBackfill" => client.cron("", "").start_backfill(default()).await.map(drop),
         "CancelBackfill" => client.cron("", "").cancel_backfill().await.map(drop),
         "PutActionConfig" => client.put_action_config("", default()).await.map(drop),
@@ -166,8 +168,59 @@ async fn raw(client: &Client, method: &str) -> Result<(), Error> {
         "SetWorkerCapacity" => client.set_worker_capacity("", default()).await.map(drop),
         "DrainWorker" => client.drain_worker("", "").await.map(drop),
         "ResumeWorker" => client.resume_worker("").await.map(drop),
+        _ => Box::pin(read(client, method)).await,
+    }
+}
+
+/// Calls a read with an empty request.
+async fn read(client: &Client, method: &str) -> Result<(), Error> {
+    match method {
+        "GetAction" => client.get_action("").await.map(drop),
+        "GetActionConfig" => client.get_action_config("").await.map(drop),
+        "GetActionStats" => client.action_stats("").await.map(drop),
+        "GetAttention" => client.attention().await.map(drop),
+        "GetAuthority" => client.authority().await.map(drop),
+        "GetCaller" => client.caller().await.map(drop),
+        "GetClusterStatus" => client.cluster_status().await.map(drop),
+        "GetCron" => client.get_cron("").await.map(drop),
+        "GetCronHistory" => client.cron_history("").await.map(drop),
+        "GetCronStats" => client.cron_stats("", "").await.map(drop),
+        "GetDeclarations" => client.declarations("").await.map(drop),
+        "GetDiagnostics" => client.diagnostics().await.map(drop),
+        "GetJob" => client.get_job("").await.map(drop),
+        "GetOverview" => client.overview().await.map(drop),
+        "GetRevision" => client.revision("", 0).await.map(drop),
+        "GetRun" => client.get_run("").await.map(drop),
+        "GetSettings" => client.settings().await.map(drop),
+        "GetStatistics" => client.statistics(None).await.map(drop),
+        "GetTimeline" => client.page_timeline(default()).await.map(drop),
+        "ListActionConfigs" => client.list_action_configs().await.map(drop),
+        "ListActions" => client.list_actions().await.map(drop),
+        "ListAudit" => client.list_audit(default()).await.map(drop),
+        "ListChecks" => client.list_checks().await.map(drop),
+        "ListCrons" => client.list_crons().await.map(drop),
+        "ListFailures" => client.list_failures(default()).await.map(drop),
+        "ListInvitations" => client.list_invitations().await.map(drop),
+        "ListJobAttempts" => client.list_job_attempts("").await.map(drop),
+        "ListJobNotifications" => client.list_job_notifications("").await.map(drop),
+        "ListJobs" => client.page_jobs(default()).await.map(drop),
+        "ListMaintenance" => client.list_maintenance().await.map(drop),
+        "ListNotifiers" => client.list_notifiers().await.map(drop),
+        "ListQueues" => client.list_queues().await.map(drop),
+        "ListRevisions" => client.list_revisions(default()).await.map(drop),
+        "ListRunSummaries" => client.list_run_summaries(default()).await.map(drop),
+        "ListRuns" => client.page_runs(default()).await.map(drop),
+        "ListSecrets" => client.list_secrets("").await.map(drop),
+        "ListTeams" => client.list_teams().await.map(drop),
+        "ListTokens" => client.list_tokens().await.map(drop),
+        "ListWorkers" => client.list_workers().await.map(drop),
+        "PreviewSchedule" => client.foretell(default()).await.map(drop),
         _ => panic!("the driver lacks the method {method}"),
     }
+}
+
+fn default<T: Default>() -> T {
+    T::default()
 }
 
 fn submission(action: &str) -> v0::SubmitJobRequest {

@@ -1,8 +1,8 @@
-"""Calls every method on a real cluster, once with a lost answer and once with a duplicated one.
+"""Calls every unary method on a real cluster, once with a lost answer and once with a duplicated one.
 
     repeats.py STINT NAME=COMMAND... [--all] [--seed N]
 
-Without --all, it calls a random quarter of the methods.
+Without --all, it calls a random sample of the methods that can share a cluster.
 
 A client must repeat exactly the calls that the proto declares safe, and send a copy of even fewer. A repeated call must
 succeed, and have no second effect. A driver sends an empty request, so a proxy replaces that with one from `writes.py`,
@@ -10,9 +10,13 @@ and keeps only its idempotency key.
 """
 
 import argparse
+import math
 import random
 import shlex
+import ssl
+import urllib.request
 import uuid
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from threading import Event, Lock
@@ -22,13 +26,14 @@ import grpc
 from cluster import equal
 from drivers import Failed, running_driver
 from google.protobuf.descriptor_pb2 import MethodOptions
-from harness import Cluster
+from harness import Cluster, run
 from proxy import OVERDUE_SECONDS
-from writes import CHANGE_THE_CLUSTER, REFUSED, REFUSED_WHEN_REPEATED, Target
+from writes import CHANGE_THE_CLUSTER, NEED_MANAGED_CLUSTER, REFUSED_WHEN_REPEATED, Target
 
 from stint import Client, errors, rpc, v0
 
-DRIVERS_PER_FAULT = 2
+METHODS_PER_DRIVER_MAX = 40
+SAMPLE_SIZE = 12
 # A key does not make its counts right. This does not come from the proto, so that a change there is noticed.
 NEVER_REPEATED = {"BulkJobs"}
 # Version 0.4.0 ignores this key, so no client generates one.
@@ -63,7 +68,7 @@ class Call:
                 answer = self.target.client.call(self.method, self.request)
                 said = [job.id for job in getattr(answer, "jobs", [answer])] if self.method.is_keyed else []
             except errors.Refused as refusal:
-                said = "refused" if self.is_read else f"{refusal.code}: {refusal}"
+                said = f"{refusal.code}: {refusal}"
             self.outcomes.append((said, self.target.state()))
             return answer
 
@@ -97,27 +102,49 @@ class Proxy(grpc.GenericRpcHandler):
                 context.abort(grpc.StatusCode.UNAVAILABLE, "lost")
             if answer is None:
                 context.abort(grpc.StatusCode.INVALID_ARGUMENT, "refused")
+            # The request is always for the first page, so a client must not ask for another.
+            if call.is_read and "next" in answer.DESCRIPTOR.fields_by_name:
+                answer.ClearField("next")
             return bytes(answer.SerializeToString())
 
         return grpc.unary_unary_rpc_method_handler(respond)
+
+
+class ManagedCluster(Cluster):
+    """One replica that manages its certificates."""
+
+    def initialize(self) -> None:
+        (replica,) = self.replicas
+        data, token_file = replica.config.with_name("data"), self.directory / "admin.token"
+        files = [f"--config={replica.config}", f"--data-dir={data}", f"--admin-token-file={token_file}"]
+        ports = [f"--client-port={replica.port}", f"--peer-port={replica.peer_address.rpartition(':')[2]}"]
+        create = [self.program, "cluster", "create", "--replicas=1", f"--advertise={replica.host}", "--allow-loopback"]
+        run([*create, *files, *ports])
+        self.ca, self.advertised = data / "ca.pem", [replica.address]
+        self.token = replica.token = token_file.read_text().strip()
+        replica.url = f"https://{replica.address}"
+        https = urllib.request.HTTPSHandler(context=ssl.create_default_context(cafile=self.ca))
+        replica.http = urllib.request.build_opener(urllib.request.ProxyHandler({}), https)
 
 
 def is_read(method: Any) -> bool:
     return bool(method.GetOptions().idempotency_level == MethodOptions.NO_SIDE_EFFECTS)
 
 
-def check(client: Client, user: str, command: list[str], fault: Fault, methods: list[Any], has_key: bool) -> list[str]:
+def check(
+    new_target: Callable[[], Target], user: str, command: list[str], fault: Fault, methods: list[Any], has_key: bool
+) -> list[str]:
     proxy, problems = Proxy(fault), []
-    with running_driver(command, STINT_ADDRESS=proxy.address, STINT_CA="", STINT_TOKEN="") as run:
+    with running_driver(command, STINT_ADDRESS=proxy.address, STINT_CA="", STINT_TOKEN="") as driver:
         # Reads come first, because a late probe of a write would look like one.
         for method in sorted(methods, key=lambda each: not is_read(each)):
             name, service = method.name, method.containing_service.name
-            unary, target = getattr(getattr(rpc, service), name), Target(client)
-            request = unary.request() if is_read(method) else unary.request(**target.prepare(name))
+            unary, target = getattr(getattr(rpc, service), name), new_target()
+            request = unary.request(**(target.prepare_read if is_read(method) else target.prepare)(name))
             call = proxy.calls[name] = Call(unary, target, request, is_read(method))
             outcome = "answered"
             try:
-                run("raw", service, name, *[uuid.uuid4().hex] * has_key)
+                driver("raw", service, name, *[uuid.uuid4().hex] * has_key)
             except Failed as error:
                 outcome = outcome if str(error).endswith("refused") else str(error).split()[0]
             try:
@@ -148,26 +175,25 @@ def judge(method: Any, call: Call, fault: Fault, outcome: str, has_key: bool) ->
     for said, state in others:
         equal(state, first[1])
         assert said == first[0] or str(said).partition(":")[0] == REFUSED_WHEN_REPEATED.get(name), "another answer"
-    assert call.is_read or isinstance(first[0], str) == (name in REFUSED), "writes.py expects another answer"
+    assert not isinstance(first[0], str), "the cluster has refused the request"
 
 
-def check_all(client: Client, commands: dict[str, list[str]], methods: list[Any]) -> None:
-    keyed = [method for method in methods if method.name in NEVER_REPEATED | NEEDS_OWN_KEY]
-    plans = []
-    for user, command in commands.items():
-        # The Rust client has no generic call, and sends all reads through one function.
-        own = [method for method in methods if user != "rust" or not is_read(method) or method.name == "GetJob"]
-        # Only a call with a copy gets two answers. The cluster's part in the others is the same for every client.
-        copied = [each for each in own if "idempotency_key" in each.input_type.fields_by_name or each.name == "GetJob"]
-        for fault in FAULTS:
-            chosen = own if fault == "lost" or user == "python" else copied
-            parts = [(chosen[start::DRIVERS_PER_FAULT], False) for start in range(DRIVERS_PER_FAULT)]
-            parts += [(keyed, True)] if user != "rust" else []
-            plans += [(user, command, fault, part, has_key) for part, has_key in parts if part]
-    with ThreadPoolExecutor(len(plans)) as pool:
-        checks = [pool.submit(check, client, *plan) for plan in plans]
+def check_all(cluster: Cluster, commands: dict[str, list[str]], methods: list[Any]) -> None:
+    count = math.ceil(len(methods) / METHODS_PER_DRIVER_MAX)
+    parts = [(methods[start::count], False) for start in range(count)]
+    parts.append(([method for method in methods if method.name in NEVER_REPEATED | NEEDS_OWN_KEY], True))
+    plans = [(*driver, fault, *part) for driver in commands.items() for fault in FAULTS for part in parts if part[0]]
+    client = Client(cluster.replicas[0].address, token=cluster.token, ca=cluster.ca, timeout=120)
+    with client, ThreadPoolExecutor(len(plans)) as pool:
+        checks = [pool.submit(check, lambda: Target(cluster, client), *plan) for plan in plans]
     problems = [problem for each in checks for problem in each.result()]
     assert not problems, "\n".join(problems)
+
+
+def check_each(cluster: Cluster, commands: dict[str, list[str]], methods: list[Any], names: list[str]) -> None:
+    for name in names:
+        if chosen := [method for method in methods if method.name == name]:
+            check_all(cluster, commands, chosen)
 
 
 def main() -> None:
@@ -181,16 +207,18 @@ def main() -> None:
     services = [service for file in files if file.package == "stint.v0" for service in file.services_by_name.values()]
     methods = [method for service in services for method in service.methods if not method.server_streaming]
     assert {"BulkJobs", "GetJob", "SetSecret"} <= {method.name for method in methods}
+    apart = CHANGE_THE_CLUSTER + NEED_MANAGED_CLUSTER
     if not options.all:
-        methods = random.Random(options.seed).sample(sorted(methods, key=lambda it: it.full_name), len(methods) // 4)
+        methods = [method for method in methods if method.name not in apart]
+        methods = random.Random(options.seed).sample(sorted(methods, key=lambda it: it.full_name), SAMPLE_SIZE)
         print(f"repeats: seed {options.seed}", flush=True)
     commands = {name: shlex.split(command) for name, _, command in (each.partition("=") for each in options.drivers)}
-    cluster = Cluster(options.program, requires_tokens=True, settings=SETTINGS)
-    with cluster, Client(cluster.replicas[0].address, token=cluster.token, timeout=120) as client:
-        check_all(client, commands, [method for method in methods if method.name not in CHANGE_THE_CLUSTER])
-        for name in CHANGE_THE_CLUSTER:
-            if chosen := [method for method in methods if method.name == name]:
-                check_all(client, commands, chosen)
+    with Cluster(options.program, requires_tokens=True, settings=SETTINGS) as cluster:
+        check_all(cluster, commands, [method for method in methods if method.name not in apart])
+        check_each(cluster, commands, methods, CHANGE_THE_CLUSTER)
+    if options.all:
+        with ManagedCluster(options.program, size=1, settings=SETTINGS) as cluster:
+            check_each(cluster, commands, methods, NEED_MANAGED_CLUSTER)
     print(f"repeats passed: {len(methods)} methods")
 
 

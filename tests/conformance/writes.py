@@ -1,14 +1,15 @@
-"""A valid request for every method of the API that changes something."""
+"""A valid request for every unary method of the API."""
 
 import uuid
+from threading import Lock
 from typing import Any
 
-from harness import replica_id, wait_until
+from harness import Cluster, replica_id, wait_until
 
 from stint import Client, rpc, v0
 
-# They need a remote worker, or certificates that the cluster manages. No client may repeat them.
-REFUSED = {"RevokeWorker", "ConfirmWorkerOff", "RotateAuthority"}
+# They need a cluster that manages its certificates, or a remote worker that has stopped.
+NEED_MANAGED_CLUSTER = ["RevokeWorker", "ConfirmWorkerOff", "RotateAuthority"]
 # The first attempt has ended the job. A client's own method takes this refusal of a repetition as success.
 REFUSED_WHEN_REPEATED = {"CancelJob": "CONFLICT"}
 # These would disturb other calls, so they come last, in this order.
@@ -16,12 +17,15 @@ CHANGE_THE_CLUSTER = ["DrainWorker", "ResumeWorker", "TransferLeader", "RemoveRe
 # No worker has this label, so the jobs stay as a call leaves them.
 PARKED = "shell = 'true'\nwhere = 'absent'"
 LEAP_DAYS = "0 0 29 2 *"
+# The harness detects a new worker by counting them.
+STARTING_WORKER = Lock()
 
 
 class Target:
     """The objects that one call changes. They share a name that no other call uses."""
 
-    def __init__(self, client: Client) -> None:
+    def __init__(self, cluster: Cluster, client: Client) -> None:
+        self._cluster = cluster
         self.client = client
         self._name = f"t{uuid.uuid4().hex[:12]}"
         self._is_declared = False
@@ -31,6 +35,26 @@ class Target:
             return None
         jobs = sorted((job.id, job.status == "cancel") for job in self.client.jobs(action=self._name))
         return jobs, self.client.export(action=self._name)
+
+    def prepare_read(self, method: str) -> dict[str, Any]:
+        """Creates what a read returns, and returns the fields of its request."""
+        match method:
+            case "GetJob" | "ListJobAttempts" | "ListJobNotifications":
+                return self.prepare("CancelJob")
+            case "GetAction" | "GetActionStats" | "GetDeclarations" | "ListJobs":
+                return {"action": self._action()}
+            case "GetCron" | "GetCronHistory" | "GetCronStats" | "PreviewSchedule":
+                return {"action": self._scheduled_action()}
+            case "GetActionConfig":
+                return self.prepare("DeleteActionConfig")
+            case "GetRevision":
+                return {"set": self._action()}
+            case "GetRun":
+                return {"id": self._run_in_review()}
+            case "ListRuns":
+                self._run_in_review()
+                return {"action": self._name}
+        return {}
 
     def prepare(self, method: str) -> dict[str, Any]:
         """Creates what a method needs, and returns the fields of its request."""
@@ -115,13 +139,22 @@ class Target:
                 return {"dry_run": True}
             case "SetWorkerCapacity":
                 return {"id": replica_id(1), "capacity_map": {"entries": {"gpu": 1}}}
-            case "DrainWorker" | "ResumeWorker" | "RevokeWorker" | "ConfirmWorkerOff" | "TransferLeader":
+            case "DrainWorker" | "ResumeWorker" | "TransferLeader":
                 return {"id": replica_id(2)}
+            case "RevokeWorker" | "ConfirmWorkerOff":
+                return {"id": self._stopped_worker()}
             case "RemoveReplica":
                 return {"id": replica_id(3), "force": True}
             case "InviteReplica" | "InviteWorker" | "ReadmitWorkers" | "RotateSecretKey" | "RotateAuthority":
                 return {}
         raise ValueError(f"writes.py has no request for {method}")
+
+    def _stopped_worker(self) -> str:
+        with STARTING_WORKER:
+            self._cluster.add_remote_worker(labels=[f"{self._name}=1"]).stop()
+            request = v0.ListWorkersRequest(where=self._name)
+            (worker,) = self.client.call(rpc.Workers.ListWorkers, request).workers
+            return worker.id
 
     def _action(self, keys: str = PARKED) -> str:
         self.client.apply(f"[actions.{self._name}]\n{keys}", set=self._name)
