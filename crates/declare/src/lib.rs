@@ -49,3 +49,6 @@ pub use toml_text::{key as toml_key, text as toml_string};
 
 /// The label of a worker that has no namespace for its jobs. Its value is `landlock` or `none`.
 pub const ISOLATION_LABEL: &str = "stint.isolation";
+
+/// The start of the tag with which `stint import` records an input that has no name. A hash of that input follows.
+pub const INPUT_TAG_PREFIX: &str = "unnamed-input.";

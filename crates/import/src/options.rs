@@ -70,6 +70,8 @@ pub struct Options {
     pub unit_user: Option<String>,
     /// The name of the imported file or directory, which becomes part of the set's name.
     pub input_name: Option<String>,
+    /// The name that the user has given to a crontab. It replaces the owner and `input_name` in all names.
+    pub name: Option<String>,
     /// One warning for each file of a directory that was not read.
     pub skipped: Vec<String>,
 }

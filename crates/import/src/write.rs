@@ -12,6 +12,7 @@ use crate::{Imported, Warning};
 /// The order of keys in the output: the command first, then the user, then the limits.
 const ORDER: &[&str] = &[
     "description",
+    "tags",
     "name",
     "schedule",
     "everywhere",

@@ -73,3 +73,41 @@ fn the_imports_of_two_hosts_do_not_prune_each_other() {
     let all = stint(&["--address", &address, "export"]).out;
     assert!(all.contains("host == web") && all.contains("host == db"), "{all}");
 }
+
+#[cfg(all_tests)]
+#[test]
+fn a_piped_crontab_replaces_or_doubles_nothing_silently() {
+    use crate::support::program::stint_with_stdin;
+
+    let cluster = Cluster::start(&Options::one_replica());
+    let address = cluster.addresses();
+    let import = |crontab: &str, flags: &[&str]| {
+        let command = [&["import", "crontab", "--host", "db1", "--system"], flags].concat();
+        stint_with_stdin(&command, crontab).assert_code(0).out
+    };
+    let apply = |file: &str, flags: &[&str]| {
+        stint_with_stdin(&[&["--address", address.as_str(), "apply", "-"], flags].concat(), file)
+    };
+    let export = || stint(&["--address", &address, "export"]).out;
+    let shop = "0 1 1 1 * root /no/tidy\n0 2 1 1 * root /no/shop/backup\n";
+    apply(&import(shop, &[]), &[]).assert_code(0);
+    let before = export();
+
+    let billing = shop.replace("shop", "billing");
+    let renamed = "0 1 1 1 * root /no/other\n";
+    for other in [billing.as_str(), &shop.replace("0 2", "0 3"), renamed] {
+        let refused = apply(&import(other, &[]), &[]).assert_code(1);
+        assert!(refused.err.contains("--name") && refused.err.contains("--prune"), "{refused:?}");
+        assert_eq!(export(), before);
+    }
+    apply(&import(&billing, &[]), &["--keep"]).assert_code(1);
+
+    let longer = import(&format!("{shop}0 4 1 1 * root /no/more\n"), &[]);
+    apply(&longer, &[]).assert_code(0);
+    apply(&longer.replace("/no/more", "/no/edited"), &[]).assert_code(0);
+    apply(&import(&billing, &["--name", "billing"]), &[]).assert_code(0);
+    assert_eq!(export().matches("/backup").count(), 2);
+    apply(&import(renamed, &[]), &["--prune"]).assert_code(0);
+    let after = export();
+    assert!(after.contains("/no/billing/backup") && !after.contains("/no/shop"), "{after}");
+}

@@ -30,7 +30,7 @@ pub struct Input {
     pub time_zone: Option<String>,
     /// Run the jobs only on workers with this `host` label, and prefix all names with it [default: this
     /// host for crontabs and systemd, otherwise none].
-    #[arg(long, value_name = "NAME", value_parser = host_name)]
+    #[arg(long, value_name = "NAME", value_parser = valid_name)]
     pub host: Option<String>,
     /// Do not tie the jobs to a host.
     #[arg(long, conflicts_with = "host")]
@@ -59,6 +59,9 @@ pub struct Crontab {
     /// Treat the input as this user's crontab, and run its commands as that user.
     #[arg(long, value_name = "NAME")]
     pub user: Option<String>,
+    /// Name the set and the actions after this, instead of the file or user. It keeps piped crontabs apart.
+    #[arg(long, value_name = "NAME", value_parser = valid_name)]
+    pub name: Option<String>,
     /// The cron implementation that ran the crontab [default: the one installed on this host; for another
     /// host, debian unless the crontab uses cronie's syntax].
     #[arg(long, value_name = "NAME")]
@@ -94,6 +97,7 @@ impl Command {
                 input: WithMail { input, mail_server },
                 system,
                 user,
+                name,
                 cron,
             }) => {
                 let user = user.map(|user| Form::User(Some(user)));
@@ -102,7 +106,7 @@ impl Command {
                     CronName::Debian => Cron::Debian,
                     CronName::Cronie => Cron::Cronie,
                 });
-                (Tool::Crontab, input, Options { form, mail_server, cron, ..defaults })
+                (Tool::Crontab, input, Options { form, mail_server, cron, name, ..defaults })
             }
             Self::Systemd(Systemd { input, user }) => {
                 (Tool::Systemd, input, Options { unit_user: user, ..defaults })
@@ -115,10 +119,10 @@ impl Command {
     }
 }
 
-fn host_name(text: &str) -> Result<String, &'static str> {
+fn valid_name(text: &str) -> Result<String, &'static str> {
     let is_valid = text.starts_with(|c: char| c.is_ascii_alphanumeric())
         && text.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c));
     is_valid
         .then(|| text.to_owned())
-        .ok_or("use letters, digits, \".\", \"_\" and \"-\", as `hostname` prints them")
+        .ok_or("use letters, digits, \".\", \"_\" and \"-\", and start with a letter or digit")
 }

@@ -5,9 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use stint_declare::INPUT_TAG_PREFIX;
+
 use crate::limits::ENVIRONMENT_BYTES_MAX;
 use crate::names::{self, Names};
-use crate::options::{Cron, InputFile, Options};
+use crate::options::{Cron, Form, InputFile, Options};
 use crate::plan::{Action, Item, Keys, Plan, Schedule, Value};
 use crate::readers::timing::{self, Dialect, Timing};
 
@@ -33,11 +35,38 @@ const MISSED_WINDOW: &str = "5m";
 /// # Errors
 /// Returns a message for every invalid line.
 pub(crate) fn read(sources: &[InputFile], options: &Options) -> Result<Plan, Vec<String>> {
-    if let [source] = sources
-        && source.text.lines().any(line::is_anacron_entry)
-    {
-        return anacron::read(source, options);
+    let mut plan = match sources {
+        [source] if source.text.lines().any(line::is_anacron_entry) => {
+            anacron::read(source, options)
+        }
+        _ => read_tables(sources, options),
+    }?;
+    // A user has one crontab on each host.
+    let has_owner = options.host.is_some() && matches!(options.form, Some(Form::User(Some(_))));
+    if options.name.is_some() {
+        plan.scope.clone_from(&options.name);
+    } else if let ([source], None, false) = (sources, &options.input_name, has_owner) {
+        record_input(&mut plan, &source.text);
     }
+    Ok(plan)
+}
+
+/// Tags the actions with a hash of the input, so that `stint apply` does not let another input replace them silently.
+fn record_input(plan: &mut Plan, text: &str) {
+    let lines = text.lines().filter(|line| !line.trim_start().starts_with('#'));
+    let words: Vec<_> = lines.flat_map(str::split_whitespace).collect();
+    let tag = format!("{INPUT_TAG_PREFIX}{:08x}", names::hash(&words.join(" ")));
+    for action in plan.actions_mut() {
+        action.keys.set("tags", Value::Words(vec![tag.clone()]));
+    }
+    plan.notes.push(
+        "The input has no name. Use --name to import several crontabs. To replace an earlier import, apply with \
+         --prune."
+            .to_owned(),
+    );
+}
+
+fn read_tables(sources: &[InputFile], options: &Options) -> Result<Plan, Vec<String>> {
     let (mut tables, mut problems) = (Vec::new(), Vec::new());
     for source in sources {
         match Table::new(source, options) {
@@ -62,16 +91,6 @@ pub(crate) fn read(sources: &[InputFile], options: &Options) -> Result<Plan, Vec
     }
     if let [table] = tables.as_slice() {
         reader.plan.scope.clone_from(&table.owner);
-        // Two piped files of a host must not share a set, or one would replace the jobs of the other.
-        if let (None, None, Some(first)) = (&table.owner, &options.input_name, table.first_job()) {
-            reader.plan.scope = Some(format!("{:08x}", names::hash(&first)));
-            reader.plan.notes.push(
-                "The input has no file name, so the set is named after its first entry. To replace an earlier \
-                 import, use the `set` of that one. If another file has an action of the same name, `stint apply` \
-                 refuses this one: give the action another name."
-                    .to_owned(),
-            );
-        }
     }
     reader.finish()
 }

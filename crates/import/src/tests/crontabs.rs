@@ -144,27 +144,32 @@ fn an_anacrontab_makes_up_for_missed_runs() {
 }
 
 #[test]
-fn piped_crontabs_get_their_own_sets() {
-    let set = |entries: &str| {
-        let text = imported(Tool::Crontab, entries).text;
-        text.lines().find(|line| line.starts_with("set = ")).unwrap().to_owned()
-    };
-    let shop = set("0 1 * * * root /opt/shop/backup\n");
-    assert_ne!(shop, set("0 1 * * * root /opt/billing/backup\n"));
-    assert_eq!(shop, set("0 2 * * * root /opt/shop/backup\n0 3 * * * root /opt/more\n"));
-    assert_ne!(shop, set("0 1 * * * www-data /opt/shop/backup\n"));
-    let [one, other] = ["a", "b"].map(|it| set(&format!("APP={it}\n0 1 * * * root $APP/backup\n")));
-    assert_ne!(one, other);
-}
-
-#[test]
-fn an_edited_piped_crontab_keeps_its_names_so_that_both_cannot_be_applied() {
-    let options = Options { host: Some("db1".to_owned()), ..Options::default() };
-    for command in ["/opt/shop/backup", "/opt/shop/backup --fast"] {
-        let source =
-            InputFile { text: format!("0 1 * * * root {command}\n"), ..InputFile::default() };
+fn only_an_input_without_identity_is_tagged() {
+    let text = |text: &str| Some(text.to_owned());
+    let on_db1 = Options { host: text("db1"), ..Options::default() };
+    let named = Options { name: text("shop"), ..on_db1.clone() };
+    let file = Options { input_name: text("shop"), ..on_db1.clone() };
+    let (cron, anacron) = ("@daily /opt/backup", "1 5 backup /opt/backup");
+    for (entry, options, set, name, tags) in [
+        (cron, on_db1.clone(), "db1-crontab", "db1-backup", 1),
+        (cron, of_user("kim"), "crontab-kim", "backup", 1),
+        (
+            cron,
+            Options { host: text("db1"), ..of_user("kim") },
+            "db1-crontab-kim",
+            "db1-kim-backup",
+            0,
+        ),
+        (cron, named.clone(), "db1-crontab-shop", "db1-shop-backup", 0),
+        (cron, file.clone(), "db1-crontab-shop", "db1-backup", 0),
+        (anacron, on_db1, "db1-crontab-anacron", "db1-backup", 1),
+        (anacron, named, "db1-crontab-shop", "db1-shop-backup", 0),
+        (anacron, file, "db1-crontab-anacron-shop", "db1-backup", 0),
+    ] {
+        let source = InputFile { text: entry.to_owned(), ..InputFile::default() };
         let applied = Applied::new(import(Tool::Crontab, &[source], &options).unwrap());
-        assert_eq!(applied.names(), ["db1-backup"]);
+        let found = (applied.file.set.as_str(), applied.names(), applied.action().tags.len());
+        assert_eq!(found, (set, vec![name], tags));
     }
 }
 

@@ -9,6 +9,7 @@ use stint_declare::{File, Subject};
 use super::Prune;
 use super::current::CurrentDeclarations;
 use super::plan::subject;
+use super::unnamed::{ADVICE, input_of};
 use crate::api::ApiError;
 
 /// The most declarations that one message names.
@@ -52,9 +53,11 @@ pub(super) fn undecided(kept: &File, wanted: &File, prune: &Prune) -> Option<Str
         return None;
     }
     let actions: BTreeSet<_> = kept.schedules.iter().map(|it| &it.action).collect();
+    let is_unnamed = wanted.actions.values().any(|it| input_of(it).is_some());
+    let advice = if is_unnamed { format!(". {ADVICE}") } else { String::new() };
     Some(format!(
         "the set \"{}\" has scheduled actions that the file lacks: {}; remove them with --prune, or leave them with \
-         --keep (prune and keep in the API)",
+         --keep (prune and keep in the API){advice}",
         wanted.set,
         listed(actions.into_iter())?
     ))

@@ -20,8 +20,11 @@ const START_DEFAULT: u32 = 7 * 60 + 30;
 /// # Errors
 /// Returns a message for every invalid line.
 pub(super) fn read(source: &InputFile, options: &Options) -> Result<Plan, Vec<String>> {
-    let mut plan = Plan { scope: Some("anacron".to_owned()), ..Plan::default() };
+    let file = options.input_name.as_deref().filter(|name| *name != "anacrontab");
+    let scope = file.map_or_else(|| "anacron".to_owned(), |name| format!("anacron-{name}"));
+    let mut plan = Plan { scope: Some(scope), ..Plan::default() };
     let (mut names, mut problems) = (Names::for_actions(options), Vec::new());
+    names.set_scope(options.name.as_deref());
     let path = [("PATH".to_owned(), "/usr/sbin:/usr/bin:/sbin:/bin".to_owned())];
     let mut variables = Variables::new(Cron::Cronie, &[&path, &*options.host_variables].concat());
     let (mut lines, mut bytes) = (source.text.lines().zip(1..), 0);

@@ -13,7 +13,7 @@ pub(super) struct Table<'a> {
     is_system: bool,
     /// The user of a personal crontab, if known.
     pub(super) owner: Option<String>,
-    /// The owner or file name, which keeps action names unique across the host's crontabs.
+    /// The given name, owner or file name, which keeps action names unique across the host's crontabs.
     pub(super) scope: Option<String>,
     pub(super) remarks: Vec<String>,
 }
@@ -56,7 +56,9 @@ impl<'a> Table<'a> {
             ));
         }
         let has_siblings = is_in_cron_d || source.name.is_some();
-        let scope = owner.clone().or_else(|| has_siblings.then(|| file.to_owned()));
+        let name = options.name.clone().filter(|_| source.name.is_none());
+        let scope =
+            name.or_else(|| owner.clone()).or_else(|| has_siblings.then(|| file.to_owned()));
         Ok(Self { source, lines, is_system, owner, scope, remarks })
     }
 
@@ -67,24 +69,6 @@ impl<'a> Table<'a> {
         }
         let (user, command) = rest.split_once([' ', '\t'])?;
         Some((Some(user), command.trim_start()))
-    }
-
-    /// Returns the user and command of the first entry, after the variables that apply to it.
-    pub(super) fn first_job(&self) -> Option<String> {
-        let mut text = String::new();
-        for line in &self.lines {
-            match line {
-                Parsed::Variable(name, value) => {
-                    text.push_str(name);
-                    text.push('=');
-                    text.push_str(value);
-                    text.push('\n');
-                }
-                Parsed::Entry(entry) => return Some(text + entry.rest),
-                Parsed::Blank | Parsed::Comment(_) | Parsed::Invalid(_) => {}
-            }
-        }
-        None
     }
 
     /// Returns the commands of all entries.
