@@ -362,8 +362,8 @@ pub(crate) const METRICS_COUNT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The length of one statistics interval.
 pub(crate) const SAMPLE_INTERVAL: Duration = Duration::from_secs(30);
-/// The number of intervals that a replica keeps: eight hours, in about 200 kB, and as much for each busy team.
-pub(crate) const SAMPLES_MAX: usize = 960;
+/// The number of intervals that a replica keeps: a day, in at most 1 MB, and as much for each busy team.
+pub(crate) const SAMPLES_MAX: usize = 2_880;
 
 /// The number of attempts included in a job's record. `/jobs/{id}/attempts` has more.
 pub(crate) const ATTEMPTS_SHOWN: usize = 16;

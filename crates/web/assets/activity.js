@@ -1,24 +1,23 @@
-// The top of the home page: what runs and waits now, with a chart of the last hours.
+// The top of the home page: what runs and waits now, with a chart of the last hour or day.
 
 import { fill, h, s } from "./dom.js";
 import { get, query } from "./api.js";
-import { HOUR, MINUTE, chart, legend, mark, segments, timeAxis } from "./chart.js";
+import { DAY, HOUR, MINUTE, chart, legend, mark, segments, timeAxis } from "./chart.js";
 import { clock, counted, number, span } from "./format.js";
 import { plain } from "./messages.js";
 import { tone } from "./outcomes.js";
+import { recentSamples } from "./samples.js";
 import { ago } from "./time.js";
 import { LOOK_MS, follow } from "./watch.js";
 import { fieldValue } from "./zone.js";
 
 /**
  * @import { Queue } from "./backlog.js"
- * @typedef {{at: string, ended: Record<string, number>, due: number, running: number, oldestDueMs: number}} Sample
+ * @import { Sample } from "./samples.js"
  * @typedef {{from: number, until: number, due: number, running: number, waitMs: number, ended: number, failed: number}} Slice
  */
 
-// A replica keeps eight hours.
-const RANGES = /** @type {[string, number][]} */ ([["1 hour", HOUR], ["8 hours", 8 * HOUR]]);
-const SAMPLES_MAX = 960;
+const RANGES = /** @type {[string, number][]} */ ([["1 hour", HOUR], ["24 hours", DAY]]);
 const SLICES = 60;
 const [LEFT, TOP, LINES_HEIGHT, BARS_HEIGHT, AXIS_HEIGHT] = [46, 8, 84, 40, 22];
 // A wait beyond this is shown as a warning.
@@ -78,7 +77,7 @@ function drawChart({ slices, now, from, until, step, width }) {
 export function activity() {
   /** @type {Sample[]} */
   let samples = [];
-  let [length, replica, drawn, now] = [HOUR, "", "", { due: 0, running: 0 }];
+  let [length, chosen, drawn, now] = [HOUR, HOUR, "", { due: 0, running: 0 }];
   const [figures, since] = [h("div.figures"), h("span")];
   const plot = chart((width) => {
     const until = Math.max(Date.now(), Date.parse(samples.at(-1)?.at ?? "") || 0);
@@ -89,7 +88,7 @@ export function activity() {
     return drawChart({ slices: slicesOf(samples, from, step), now, from, until, step, width });
   });
   const element = h("section.card", { id: "activity", "aria-label": "Now" },
-    h("div.now", figures, segments("Time range", RANGES, length, (it) => { length = it; plot.draw(); })), plot.element,
+    h("div.now", figures, segments("Time range", RANGES, length, (it) => { chosen = it; refreshChart(); })), plot.element,
     h("p.swatches", since, legend([["median.queued", "waiting"], ["median", "running"], ["ok", "finished"], ["failed", "failed"]])));
 
   /** @param {Queue[]} queues */
@@ -114,11 +113,7 @@ export function activity() {
   }
 
   async function loadSamples() {
-    const part = await get("/statistics", { since: samples.at(-1)?.at });
-    // Each replica has its own samples.
-    const isOther = samples.length > 0 && part.replicaID !== replica;
-    samples = isOther ? (await get("/statistics")).samples : [...samples, ...part.samples].slice(-SAMPLES_MAX);
-    replica = part.replicaID;
+    [length, { samples }] = [chosen, await recentSamples(chosen)];
     plot.draw();
   }
   drawFigures([]);
@@ -128,6 +123,6 @@ export function activity() {
     figures.style.visibility = "";
     plot.draw();
   }, 3 * LOOK_MS);
-  follow([], loadSamples);
+  const refreshChart = follow([], loadSamples);
   return element;
 }

@@ -6,29 +6,31 @@ import { bytes, counted, number, time } from "./format.js";
 import { plain } from "./messages.js";
 import { lookUpNames } from "./names.js";
 import { plot, seconds } from "./plot.js";
-import { bus, status } from "./watch.js";
+import { recentSamples } from "./samples.js";
+import { bus, follow, status } from "./watch.js";
 import { sited } from "./site.js";
+
+const PLOTTED_MS = 8 * 60 * 60 * 1000;
 
 const main = document.getElementById("main");
 const title = h("div.title", h("h1", "Cluster"));
-const warnings = h("div");
+const warnings = h("div", { id: "warnings" });
 const members = h("tbody");
 const facts = h("section.card", { "aria-label": "This replica" });
 const disk = h("section.card", { "aria-label": "Disk" });
-const lately = h("div.cards");
+const lately = h("div.cards.pairs");
 let drawn = "";
 let names = new Map();
-let samples = [];
 let interval = 30;
 const perMinute = (count) => (count * 60) / interval;
 const plots = [
   plot("Jobs per minute", [
-    { name: "ended", kind: "good", of: (it) => perMinute(Object.values(it.ended).reduce((sum, count) => sum + count, 0)) },
+    { name: "finished", kind: "good", of: (it) => perMinute(Object.values(it.ended).reduce((sum, count) => sum + count, 0)) },
     { name: "submitted", kind: "busy", of: (it) => perMinute(it.submitted) }]),
   plot("Failures per minute", [{ name: "failed", kind: "bad", of: (it) => perMinute((it.ended.error ?? 0) + (it.ended.worker_dead ?? 0) + (it.ended.worker_shutdown ?? 0)) }]),
   plot("Longest wait", [{ name: "wait", kind: "warn", of: (it) => it.oldestDueMs }], seconds),
-  plot("Due and running jobs", [
-    { name: "due", kind: "warn", of: (it) => it.due },
+  plot("Waiting and running jobs", [
+    { name: "waiting", kind: "warn", of: (it) => it.due },
     { name: "running", kind: "busy", of: (it) => it.running }]),
 ];
 fill(lately, plots);
@@ -37,7 +39,7 @@ fill(main, title, h("div.stack", warnings,
   region("div.scroll", "Members", h("table", h("caption.aside", "Members"),
     h("thead", h("tr", ["Replica", "Role", "Status", "Lag", "Disk", "Version", "Client address", "Peer address"].map(header), header(h("span.aside", "Operations")))), members)),
   me.role && h("section", { "aria-labelledby": "lately-title" }, h("h2.apart", { id: "lately-title" }, "Recent activity"), lately),
-  h("div.cards", facts, disk)));
+  h("div.cards.pairs", facts, disk)));
 
 function draw() {
   const { cluster } = status;
@@ -105,27 +107,11 @@ async function invite() {
     h("pre", { tabindex: "0" }, "stint cluster join --config FILE --invitation-file FILE\nstint serve --config FILE"));
 }
 
-// Only what is new since the last look; another replica has a memory of its own.
-async function look() {
-  const since = samples.at(-1)?.at;
-  const part = await get("/statistics", { since });
-  if (part.replicaID !== look.replica && since) {
-    samples = [];
-    look.replica = part.replicaID;
-    return look();
-  }
-  look.replica = part.replicaID;
-  interval = part.intervalSeconds;
-  samples = samples.concat(part.samples).slice(-960);
+follow([], async () => {
+  const { samples, intervalSeconds } = await recentSamples(PLOTTED_MS);
+  interval = intervalSeconds;
   for (const it of plots) it.show(samples);
-}
-
-function keepLooking() {
-  if (!document.hidden) look().catch(() => {});
-}
-look().catch((error) => toast(error.message, "bad"));
-setInterval(keepLooking, 15000);
-document.addEventListener("visibilitychange", keepLooking);
+});
 
 bus.addEventListener("status", draw);
 draw();

@@ -74,6 +74,7 @@ const ALL: &[Asset] = assets![
     "retry.js",
     "revisions.js",
     "run.js",
+    "samples.js",
     "schedulepage.js",
     "series.js",
     "session.js",

@@ -1844,7 +1844,7 @@ type GetStatisticsResponse struct {
 	Replica string `protobuf:"bytes,1,opt,name=replica,json=replicaID,proto3" json:"replica,omitempty"`
 	// The length of an interval.
 	IntervalSeconds uint64 `protobuf:"varint,2,opt,name=interval_seconds,json=intervalSeconds,proto3" json:"interval_seconds,omitempty"`
-	// The intervals of the last hours, oldest first.
+	// The intervals of the last 24 hours, oldest first.
 	Samples []*Sample `protobuf:"bytes,3,rep,name=samples,proto3" json:"samples,omitempty"`
 	// The current number of jobs in each status, including history but not `notificationJobs`. Empty if the replica
 	// cannot determine it, for example without a leader.

@@ -24,7 +24,7 @@ type ClusterClient interface {
 	// Streams a consistent backup of the whole cluster, as one file for `stint restore`. Beyond v0.
 	// GET /api/v0/meta/backup
 	Backup(ctx context.Context, in *BackupRequest, opts ...grpc.CallOption) (Cluster_BackupClient, error)
-	// Returns the current job counts, and the submitted and finished jobs per interval over the last hours, as
+	// Returns the current job counts, and the submitted and finished jobs per interval over the last day, as
 	// counted by the responding replica.
 	// GET /api/v0/statistics
 	GetStatistics(ctx context.Context, in *GetStatisticsRequest, opts ...grpc.CallOption) (*GetStatisticsResponse, error)
@@ -207,7 +207,7 @@ type ClusterServer interface {
 	// Streams a consistent backup of the whole cluster, as one file for `stint restore`. Beyond v0.
 	// GET /api/v0/meta/backup
 	Backup(*BackupRequest, Cluster_BackupServer) error
-	// Returns the current job counts, and the submitted and finished jobs per interval over the last hours, as
+	// Returns the current job counts, and the submitted and finished jobs per interval over the last day, as
 	// counted by the responding replica.
 	// GET /api/v0/statistics
 	GetStatistics(context.Context, *GetStatisticsRequest) (*GetStatisticsResponse, error)

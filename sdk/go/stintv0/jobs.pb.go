@@ -1426,7 +1426,8 @@ type ListJobsRequest struct {
 	EndedUntil *timestamppb.Timestamp `protobuf:"bytes,44,opt,name=ended_until,json=endedUntil,proto3" json:"ended_until,omitempty"`
 	// Only jobs created by the cron with this id. Empty or `any` matches all.
 	Cron string `protobuf:"bytes,45,opt,name=cron,proto3" json:"cron,omitempty"`
-	// Only jobs with this text in their parameters, written as `a=1 b=2`. Case is ignored.
+	// Only jobs with these parameters. `a=1` or `a=1 b=2` matches whole names and values, and any other text matches a
+	// part of them. Case is ignored.
 	Text string `protobuf:"bytes,46,opt,name=text,proto3" json:"text,omitempty"`
 	// Only jobs of this priority.
 	Priority *uint32 `protobuf:"varint,47,opt,name=priority,proto3,oneof" json:"priority,omitempty"`

@@ -36,7 +36,7 @@ pub enum Command {
     ///
     /// The responding replica keeps them in memory, so they reset when it restarts.
     Statistics {
-        /// Since a time, such as 2026-03-04T05:06:07Z, or within a duration, such as 2h. The last 8h are
+        /// Since a time, such as 2026-03-04T05:06:07Z, or within a duration, such as 2h. The last 24h are
         /// kept.
         #[arg(long, value_name = "TIME", value_parser = parse_past_time, default_value = "10m")]
         since: Timestamp,

@@ -952,7 +952,7 @@ export type GetStatisticsResponse = Message<"stint.v0.GetStatisticsResponse"> & 
   intervalSeconds: bigint;
 
   /**
-   * The intervals of the last hours, oldest first.
+   * The intervals of the last 24 hours, oldest first.
    *
    * @generated from field: repeated stint.v0.Sample samples = 3;
    */
@@ -1072,7 +1072,7 @@ export const Cluster: GenService<{
     output: typeof BackupResponseSchema;
   },
   /**
-   * Returns the current job counts, and the submitted and finished jobs per interval over the last hours, as
+   * Returns the current job counts, and the submitted and finished jobs per interval over the last day, as
    * counted by the responding replica.
    * GET /api/v0/statistics
    *

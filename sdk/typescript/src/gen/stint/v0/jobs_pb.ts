@@ -1025,7 +1025,8 @@ export type ListJobsRequest = Message<"stint.v0.ListJobsRequest"> & {
   cron: string;
 
   /**
-   * Only jobs with this text in their parameters, written as `a=1 b=2`. Case is ignored.
+   * Only jobs with these parameters. `a=1` or `a=1 b=2` matches whole names and values, and any other text matches a
+   * part of them. Case is ignored.
    *
    * @generated from field: string text = 46;
    */
