@@ -46,8 +46,8 @@ export function query(values) {
 }
 
 export const get = (path, values = {}) => ask("GET", path + query(values));
-export const post = (path, value, headers = {}) => change("POST", path, value, headers);
-export const declare = (value) => change("POST", "/declarations", value, {}, DECLARE_PATIENCE_MS);
+export const post = (path, value) => change("POST", path, value);
+export const declare = (value) => change("POST", "/declarations", value, DECLARE_PATIENCE_MS);
 export const remove = (path) => change("DELETE", path);
 
 // Makes the changes that a dry run has shown. Resolves to false, with nothing changed, if they would be others by now.
@@ -66,13 +66,13 @@ const KEYED = /^\/jobs(\/bulk|\/[^/]+\/(retry|resume))?(\?|$)/;
 // The keys of the requests that have no answer yet, or have lost it. Sending such a request again repeats nothing.
 const keys = new Map();
 
-async function change(method, path, value, headers = {}, patience) {
-  if (value?.dryRun) return ask(method, path, value, headers, patience);
+async function change(method, path, value, patience) {
+  if (value?.dryRun) return ask(method, path, value, {}, patience);
   const request = JSON.stringify([path, value]);
   const isKeyed = method === "POST" && KEYED.test(path);
   if (isKeyed && !keys.has(request)) keys.set(request, `page-${crypto.getRandomValues(new Uint32Array(4)).join("-")}`);
   try {
-    const answer = await ask(method, path, value, isKeyed ? { "idempotency-key": keys.get(request), ...headers } : headers, patience);
+    const answer = await ask(method, path, value, isKeyed ? { "idempotency-key": keys.get(request) } : {}, patience);
     keys.delete(request);
     return answer;
   } catch (error) {

@@ -43,6 +43,7 @@ function retryDialog(job, { read, ...form }) {
 function editParameters(job) {
   const fields = freeFields(Object.entries(job.parameters ?? {}));
   const at = h("input", { name: "scheduledAt", type: "datetime-local", step: 1 });
+  fields.rows.querySelector("textarea")?.setAttribute("autofocus", "");
   const isRetry = Boolean(job.finishedAt);
   /** @param {Job} current */
   function read(current) {
@@ -77,17 +78,20 @@ async function retry(job) {
 }
 
 /**
- * @param {Job} job The try on the page.
- * @param {Job} latest The latest try of its work, with its version.
+ * Returns the buttons for a piece of work. They are the same on the pages of all its tries.
+ * @param {Job} shown The try on the page.
+ * @param {Job} latest The latest try, with its version.
  * @param {() => void} refresh
  */
-export function jobButtons(job, latest, refresh) {
+export function jobButtons(shown, latest, refresh) {
+  // Requests keep the page's id, so that one whose answer was lost is the same when it is repeated.
+  const job = { ...latest, id: shown.id };
   /** @type {(label: string, name: string, kind: string, work: () => unknown) => HTMLElement} */
   const button = (label, name, kind, work) => act(label, { kind, "data-name": name }, async () => { await work(); refresh(); });
   const [path, isSender] = [`/jobs/${job.id}`, job.action.startsWith(SENDER_PREFIX)];
   const mayRetry = may("RetryJob", job) && !job.runID && job.status !== "deleted";
-  const isDelayed = latest.waitDetail?.kind === "not_due";
-  const isWaiting = latest.status === "waiting" && latest.waitDetail?.kind !== "after";
+  const isDelayed = job.waitDetail?.kind === "not_due";
+  const isWaiting = job.status === "waiting" && job.waitDetail?.kind !== "after";
   const isResumable = canResume(job) && job.status !== "done";
   const mayEdit = mayRetry && !isSender && may("SubmitJob", job);
   return h("div.buttons",
@@ -95,14 +99,14 @@ export function jobButtons(job, latest, refresh) {
     isResumable && act("Resume", { kind: "primary", "data-name": "resume", title: "Start a run that keeps the steps that succeeded" }, () => resume(job)),
     may("RetryJob", job) && isDelayed && button("Run now", "run-now", "primary", () => post(`${path}/retry`).then(() => toast("The job is due now."))),
     mayRetry && isWaiting && button("Reschedule", "reschedule", "", () => reschedule(latest)),
-    mayRetry && job.finishedAt && !isDelayed && button("Retry", "retry", isResumable || latest.status === "done" ? "" : "primary", () => retry(job)),
+    mayRetry && job.finishedAt && button("Retry", "retry", isResumable || job.status === "done" ? "" : "primary", () => retry(job)),
     mayEdit && (isWaiting ? button("Edit parameters", "edit", "", () => editParameters(latest))
-      : latest.finishedAt && latest.status !== "done" && button("Edit and retry", "edit", "", () => editParameters(latest))),
+      : job.finishedAt && job.status !== "done" && button("Edit and retry", "edit", "", () => editParameters(latest))),
     canDismiss(job) && dismissButton(job, refresh),
-    may("SubmitJob", job) && !isSender && !job.runID && h("button", { type: "button", "data-key-press": "n", "data-name": "like", onclick: () => submit(job) }, "Submit a copy"),
+    may("SubmitJob", job) && !isSender && !job.runID && h("button", { type: "button", "data-key-press": "n", "data-name": "like", onclick: () => submit(shown) }, "Submit a copy"),
     may("CancelJob", job) && job.role === "run" && job.status === "cancel_request" && button("Force cancel", "force", "danger", async () =>
       await confirm("Cancel all steps?", "This also cancels the steps that always run, such as cleanup.", "Force cancel") && post(`${path}/cancel?force=true`)),
-    canCancel(latest) && button("Cancel", "cancel", "danger", () => post(`${path}/cancel`).then(() => toast("Cancellation requested."))),
+    canCancel(job) && button("Cancel", "cancel", "danger", () => post(`${path}/cancel`).then(() => toast("Cancellation requested."))),
     may("DeleteJob", job) && job.status !== "deleted" && act("Delete", { kind: "danger", "data-name": "delete" }, async () => {
       if (!await confirm("Delete this job?", "The job, its other tries and their output will be permanently deleted.", "Delete")) return;
       await remove(path);

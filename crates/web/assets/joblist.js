@@ -74,12 +74,12 @@ async function currentFilter(shown = state) {
 }
 
 /**
- * Returns the job whose id begins with the searched text, or else a page of the list.
+ * Returns the work that has an id which begins with the searched text, or else a page of the list.
  * @type {(shown: State, filter: Filter) => Promise<Page>}
  */
 async function loadPage(shown, filter) {
   try {
-    const found = ID_PREFIX.test(shown.text ?? "") && await get(`/jobs/${shown.text}`, { shortIDs: true }).catch((/** @type {ApiError} */ error) => {
+    const found = ID_PREFIX.test(shown.text ?? "") && await get(`/jobs/${shown.text}`, { shortIDs: true, followRetries: !shown.tries }).catch((/** @type {ApiError} */ error) => {
       if (error.status !== 404 && error.status !== 403) throw error;
     });
     if (found) return { jobs: [found], isByID: true };
@@ -136,6 +136,17 @@ function drawPages({ jobs, next, refusal }, isFiltered, hasLater) {
 }
 
 /**
+ * Counts the jobs of the tab "Later". The count of the queues also has the jobs that wait for others, so it is used only
+ * where those matter little.
+ * @param {number} notDue
+ */
+async function countLater(notDue) {
+  /** @type {Page} */
+  const page = notDue ? await get("/jobs", { status: "waiting", due: false, withoutNotifications: !state.notifications, limit: LATER_MAX + 1 }) : { jobs: [] };
+  return page.jobs.length > LATER_MAX ? notDue : page.jobs.length;
+}
+
+/**
  * Draws the tabs. The cluster counts only all jobs, so a filtered list has no counts.
  * @param {boolean} isWhole
  */
@@ -145,8 +156,9 @@ async function loadCounts(isWhole) {
   const listed = all.filter((it) => state.notifications || !it.action.startsWith(SENDER_PREFIX));
   const sum = (/** @type {"due" | "scheduled" | "running" | "unresolved"} */ name) => listed.reduce((total, it) => total + it[name], 0);
   const count = (/** @type {string} */ status) => (jobs?.[status] ?? 0) + (state.notifications ? notificationJobs?.[status] ?? 0 : 0);
-  const live = jobs ? { Waiting: Math.max(0, count("waiting") - sum("scheduled")), Running: count("running") + count("cancel_request") } : { Waiting: sum("due"), Running: sum("running") };
-  if (isWhole) tabs.draw(state, { ...live, Unresolved: sum("unresolved"), Later: sum("scheduled") });
+  const later = isWhole ? await countLater(sum("scheduled")) : 0;
+  const live = jobs ? { Waiting: Math.max(0, count("waiting") - later), Running: count("running") + count("cancel_request") } : { Waiting: sum("due"), Running: sum("running") };
+  if (isWhole) tabs.draw(state, { ...live, Unresolved: sum("unresolved"), Later: later });
   const ended = ["done", "error", "cancel"].filter(count).map((it) => `${number(count(it))} ${statusName(it)}`);
   fill(stored, me.role && ended.length > 0 && `In history, with all tries: ${ended.join(", ")}.`);
 }

@@ -85,11 +85,12 @@ function draw(shown, latest, all) {
   details.hidden = false;
   output.hidden = Boolean(shown.role) || (shown.attempt === 0 && shown.lineCount === 0);
   output.firstChild?.markAttempts();
-  const large = shown.resultReference;
-  result.hidden = !shown.result && !large;
-  fill(result, h("h2", shown.status === "error" ? "Failure details" : "Result"), large
+  const ended = latest.status === "done" && (latest.result || latest.resultReference) ? latest : shown;
+  const large = ended.resultReference;
+  result.hidden = !ended.result && !large;
+  fill(result, h("h2", ended.status === "error" ? "Failure details" : ended.id === shown.id ? "Result" : "Result of the latest try"), large
     ? h("dl.params", fact("File", h("code", large.location)), fact("Size", bytes(large.bytes)), fact("SHA-256", h("code", large.sha256)))
-    : h("pre.text", { tabindex: "0" }, shown.result));
+    : h("pre.text", { tabindex: "0" }, ended.result));
 }
 
 /**
@@ -125,14 +126,16 @@ function drawOutcome(shown, latest, all) {
   const previous = all[place - 2];
   const hasFailed = tone(shown.status) === "failed";
   const error = shown.status === "done" ? undefined : shown.role && hasFailed ? errorLine(shown.id) : shown.errorLine && h("span.error-line", h("code", plain(shown.errorLine)));
-  const notes = [
-    all.length > 1 && place > 0 && `This is try ${place} of ${all.length}. `,
-    latest.id !== shown.id ? [h("a", { href: `/jobs/${latest.id}`, "data-name": "latest" }, "The latest try"), ": ", pill(latest.status), latest.status === "waiting" && [", due at ", time(latest.scheduledAt)]]
-      : shown.dismissed ? "It was dismissed." : hasFailed && shown.finishedAt && !shown.runID && ["No retry is pending. ", shown.cause && h("a", { href: `/jobs${query({ cause: shown.cause })}` }, "Unresolved jobs with this error")],
-  ];
+  const position = all.length > 1 && place > 0 && `This is try ${place} of ${all.length}. `;
+  const note = shown.dismissed ? "It was dismissed." : hasFailed && shown.finishedAt && !shown.runID && ["No retry is pending. ", shown.cause && h("a", { href: `/jobs${query({ cause: shown.cause })}` }, "Unresolved jobs with this error")];
   outcome.hidden = false;
-  outcome.className = `card ${tone(shown.status)}`;
-  fill(outcome, h("p.headline", headline(shown)), error, notes.some(Boolean) && h("p", notes),
+  outcome.className = `card ${tone(latest.status)}`;
+  if (latest.id !== shown.id) {
+    return void fill(outcome, h("p.headline", h("a", { href: `/jobs/${latest.id}`, "data-name": "latest" }, "The latest try"), ": ", pill(latest.status),
+      latest.status === "waiting" && [", due at ", time(latest.scheduledAt)], latest.finishedAt && [" at ", time(latest.finishedAt)], latest.dismissed && ", and dismissed"),
+    h("p", position, headline(shown)), error);
+  }
+  fill(outcome, h("p.headline", headline(shown)), error, (position || note) && h("p", position, note),
     !shown.finishedAt && previous && tone(previous.status) === "failed" && [h("p.faint", "The previous try failed:"), errorLine(previous.id)]);
 }
 

@@ -82,7 +82,7 @@ const OPERATIONS = [
 /** @type {(operation: typeof OPERATIONS[0], selected: Job[], clear: () => void) => unknown} */
 function selectionButton({ verb, done, fits, send, effect }, selected, clear) {
   const jobs = selected.filter(fits);
-  return may(`${verb}Job`) && act(`${verb} ${jobs.length}`, { disabled: jobs.length === 0, kind: verb === "Delete" ? "danger" : "" }, async () => {
+  return may(`${verb}Job`) && act(`${verb} ${jobs.length}`, { disabled: jobs.length === 0, "data-name": verb.toLowerCase(), kind: verb === "Delete" ? "danger" : "" }, async () => {
     if (!await confirm(`${verb} ${counted(jobs.length, "job")}?`, effect, verb, verb === "Retry" ? "primary" : "danger")) return;
     /** @type {string[]} */
     const refusals = [];

@@ -31,7 +31,7 @@ export const canResume = (job) => may("ResumeJob", job) && job.role === "run" &&
  * @param {string} [from] A step to repeat even if it succeeded.
  */
 export async function resume(job, from) {
-  const created = await post(`/jobs/${job.id}/resume`, { from }, { "idempotency-key": `page-resume-${job.id}-${job.lastUpdated}-${from ?? ""}` });
+  const created = await post(`/jobs/${job.id}/resume`, { from });
   await go(`/jobs/${created.id}`);
 }
 

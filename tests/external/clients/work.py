@@ -5,7 +5,8 @@
 
 The interfaces are HTTP, `stint top`, and the command line, which uses the Rust client and gRPC. Without --all, each
 operation gets one random id and interface in each state. `--drivers` tests other clients and their handles instead,
-through their drivers in tests/conformance, by default in half as many cases.
+through their drivers in tests/conformance, by default in half as many cases. For the web page, run
+`tests/external/web/browser STINT --work` with the same options.
 
 Needs python3.
 """
@@ -15,15 +16,27 @@ import copy
 import itertools
 import random
 import sys
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "support"))
 from harness import Cluster, wait_until
-from work_interfaces import LATER, NOT_OFFERED, TIMEOUT_SECONDS, Interface, client, command_line, http, offers, top
+from work_interfaces import (
+    LATER,
+    NOT_OFFERED,
+    TIMEOUT_SECONDS,
+    Interface,
+    View,
+    client,
+    command_line,
+    http,
+    offers,
+    top,
+)
 
 # The model. Every piece of work has three tries, and a state is that of the last. No outcome depends on the id.
 UNFINISHED = ["waiting", "running"]
@@ -72,6 +85,8 @@ def model(operation: str, state: str) -> tuple[object, str, int]:
             return "conflict", state, 3
 
 
+# A state, an operation, the position of the id among the tries, and an interface.
+Case = tuple[str, str, int, Interface]
 READS = ["get", "tries", "wait", "result", "follow"]
 OPERATIONS = [*READS, "delete", "cancel", "after", "dismiss", "retry", "retry at", "correct", "again", "update"]
 HANDLE_OPERATIONS = ["handle status", "handle progress", "handle cancel", "handle update"]
@@ -183,7 +198,8 @@ def perform(work: Work, state: str, operation: str, position: int, interface: In
     ids = [it["id"] for it in work.tries()]
     if operation in ("retry", "correct", "again") and state != "running":
         work.gate.touch()
-    with ThreadPoolExecutor(1) as pool:
+    shown = interface.showing(work.cluster, ids[position]) if isinstance(interface, View) else nullcontext()
+    with shown, ThreadPoolExecutor(1) as pool:
         call = pool.submit(interface, work.cluster, operation, ids[position])
         if operation in ("wait", "result", "follow") and state in UNFINISHED:
             work.release()
@@ -327,33 +343,50 @@ def retention_keeps_the_ids_of_open_work(cluster: Cluster) -> None:
     assert [http(cluster, "cancel", it.first) for it in works] == ["conflict", "missing", "missing"]
 
 
-def main() -> None:
+def cases_of(interfaces: Sequence[Interface], operations: list[str], chance: random.Random | None) -> list[Case]:
+    """Returns all cases or, with `chance`, one for each operation in each state."""
+    cases: list[Case] = []
+    for state, operation in itertools.product(STATES, operations):
+        ways = list(itertools.product(range(3), (it for it in interfaces if offers(it, operation, state))))
+        cases += [(state, operation, *way) for way in ([chance.choice(ways)] if chance and ways else ways)]
+    return cases
+
+
+@contextmanager
+def started(program: str) -> Iterator[Cluster]:
+    with Cluster(str(Path(program).resolve()), size=1, settings=["worker.require_isolation=false"]) as cluster:
+        cluster.apply(JOBS_FILE)
+        yield cluster
+
+
+def differences(cluster: Cluster, cases: list[Case], threads: int = 8) -> list[str]:
+    with ThreadPoolExecutor(threads) as pool:
+        outcomes = pool.map(lambda numbered: check(cluster, numbered[0], *numbered[1]), enumerate(cases))
+        return [outcome for outcome in outcomes if outcome]
+
+
+def main(views: Sequence[Interface] = (), threads: int = 8) -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("program")
     parser.add_argument("--all", action="store_true")
     parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--only", nargs="+", choices=[*OPERATIONS, *HANDLE_OPERATIONS])
+    parser.add_argument("--only", nargs="+", choices=[*OPERATIONS, *HANDLE_OPERATIONS, "status"])
     parser.add_argument("--drivers", nargs="+", default=[])
     options = parser.parse_args()
     chance = random.Random(options.seed)
-    cases: list[tuple[str, str, int, Interface]] = []
     drivers = ExitStack()
-    interfaces = [client(driver, drivers) for driver in options.drivers] or [http, command_line, top]
-    operations = options.only or [*OPERATIONS, *(HANDLE_OPERATIONS if options.drivers else [])]
-    for state, operation in itertools.product(STATES, operations):
-        ways = list(itertools.product(range(3), (it for it in interfaces if offers(it, operation, state))))
-        cases += [(state, operation, *way) for way in (ways if options.all else [chance.choice(ways)])]
+    interfaces = views or [client(driver, drivers) for driver in options.drivers] or [http, command_line, top]
+    operations = options.only or [*OPERATIONS, *(HANDLE_OPERATIONS if options.drivers else ["status"] if views else [])]
+    cases = cases_of(interfaces, operations, None if options.all else chance)
     if options.drivers and not options.all:
         cases = chance.sample(cases, len(cases) // 2)
-    with Cluster(str(Path(options.program).resolve()), size=1, settings=["worker.require_isolation=false"]) as cluster:
-        cluster.apply(JOBS_FILE)
-        with drivers, ThreadPoolExecutor(8) as pool:
-            outcomes = pool.map(lambda numbered: check(cluster, numbered[0], *numbered[1]), enumerate(cases))
-            failures = [outcome for outcome in outcomes if outcome]
+    with started(options.program) as cluster:
+        with drivers:
+            failures = differences(cluster, cases, threads)
         print(*failures, f"seed {options.seed}: {len(failures)} of {len(cases)} cases differ from the model", sep="\n")
         if failures:
             sys.exit(1)
-        if options.drivers or options.only:
+        if views or options.drivers or options.only:
             return
         dependants_return_in_order(cluster)
         a_unique_key_starts_a_delayed_workflow(cluster)

@@ -6,13 +6,13 @@ import shlex
 import subprocess
 import urllib.error
 from collections.abc import Callable
-from contextlib import ExitStack
-from typing import Any
+from contextlib import AbstractContextManager, ExitStack
+from typing import Any, Protocol, runtime_checkable
 
 from harness import ENVIRONMENT, HTTP, Cluster
 from terminal import open_terminal
 
-# The answer of `stint top` if it has no key for the operation. That is right only if the operation changes nothing.
+# The answer of a screen that has no control for the operation. That is right only if the operation changes nothing.
 NOT_OFFERED = "not offered"
 LATER = "2100-01-01T00:00:00Z"
 TIMEOUT_SECONDS = 30
@@ -99,6 +99,14 @@ def top(cluster: Cluster, operation: str, id: str) -> Any:
 Interface = Callable[[Cluster, str, str], Any]
 
 
+@runtime_checkable
+class View(Protocol):
+    """A view of the web page. It shows the job before the operation, and has to follow its changes."""
+
+    def offers(self, operation: str, state: str) -> bool: ...
+    def showing(self, cluster: Cluster, id: str) -> AbstractContextManager[None]: ...
+
+
 def client(driver: str, stack: ExitStack) -> Interface:
     """Returns the interface of a driver, which is given as NAME=COMMAND. Its processes last as long as the stack."""
     name, _, command = driver.partition("=")
@@ -144,6 +152,8 @@ def client(driver: str, stack: ExitStack) -> Interface:
 
 
 def offers(interface: Interface, operation: str, state: str) -> bool:
+    if isinstance(interface, View):
+        return interface.offers(operation, state)
     if interface is top:
         # No list has deleted jobs, so they cannot be selected.
         return operation in ("cancel", "delete", "retry") and state != "deleted"
