@@ -13,7 +13,7 @@ const ROWS = 200;
 const TONES = { failing: "bad", missing: "bad", slow: "warn", running: "running", ok: "good" };
 
 const encode = encodeURIComponent;
-const notifiers = section("Notifiers", ["Notifier", "State", "Last message"], notifierRow, "No notifiers. To be alerted when a job fails, declare one with stint apply or under Actions:",
+const notifiers = section("Notifiers", ["Notifier", "State", "Last message"], notifierRow, "No notifiers. To be alerted when a job fails, declare one with stint apply or under Sets:",
   '[defaults]\nnotify = { failure = "ops", recovery = "ops" }\n\n[notifiers.ops]\nwebhook = { url = "{secret:chat-url}", form = "slack" }');
 const checks = section("Checks", ["Check", "State", "Last run"], checkRow, "No checks. A check monitors a job that runs outside stint and alerts you if it stops reporting:",
   '[checks.old-backup]\nexpect_every = "25h"');

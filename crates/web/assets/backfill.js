@@ -62,7 +62,7 @@ export function backfillButton(cron, refresh) {
   return act("Backfill", { kind: "small", "data-name": "backfill" }, () => {
     const [from, to] = ["from", "to"].map((name) => h("input", { name, type: "date", required: true }));
     const rerun = h("select", { name: "rerun" }, Object.entries(RERUNS).map(([value, label]) => h("option", { value }, label)));
-    const problem = h("p.bad", { role: "alert" });
+    const problem = h("p.problem", { role: "alert" });
     const start = async () => {
       if (!from.reportValidity() || !to.reportValidity()) return;
       if (!await previewAndStart(cron, { from: from.value, to: to.value, rerun: rerun.value })) return;

@@ -61,6 +61,7 @@ function all() {
     const said = crons.length ? `${more.hidden ? "" : "first "}${counted(crons.length, "schedule")}${failing ? `, ${failing} failing` : ""}${paused ? `, ${paused} paused` : ""}` : none;
     if (summary.textContent !== said) fill(summary, said);
     keyed(rows, crons, called, row);
+    rows.closest(".scroll").hidden = crons.length === 0;
     const state = crons.map((it) => [timing(it), it.isPaused]).join();
     if (state !== stripped || crons.some(hasCalendars)) await loadStrips();
     stripped = state;

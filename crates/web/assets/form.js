@@ -34,7 +34,7 @@ export function tell(form, problem, error, input = error.input) {
   else form.querySelector(".buttons").before(problem);
   fill(problem, error.message);
   problem.hidden = false;
-  if (!input) return;
+  if (!input) return problem.scrollIntoView({ block: "nearest" });
   input.closest("details")?.setAttribute("open", "");
   input.setAttribute("aria-invalid", "true");
   input.addEventListener("input", () => input.removeAttribute("aria-invalid"), { once: true });

@@ -92,7 +92,7 @@ export function gridView(refresh) {
     more.hidden = periods.length < limit || limit === RUNS_MAX;
     const isDaily = new Set(periods.map((it) => it.scheduledDate + it.cronName)).size === periods.length;
     const columns = periods.map((it) => columnOf(it, isDaily, !filter.cron, zone));
-    keyed(head, [...columns, { key: "", label: "Step" }].reverse(), (/** @type {Column} */ it) => it.key, heading);
+    keyed(head, [...columns, { key: "", label: "Run" }].reverse(), (/** @type {Column} */ it) => it.key, heading);
     // A row is redrawn when its data changes, so it gets only the fields that its cells show.
     const all = names.map((name) => ({ name, cells: columns.map(({ id, label }, at) => ({ column: { id, label }, step: steps[at].get(name) })).reverse() }));
     keyed(rows, all, (/** @type {{name: string}} */ it) => it.name, stepRow);

@@ -7,6 +7,7 @@ import { bytes, clock, counted, number, span } from "./format.js";
 import { tone } from "./outcomes.js";
 import { revisionNotes } from "./revisions.js";
 import { MEASURES, percentile, periodLines, runPoints } from "./series.js";
+import { isUTC } from "./zone.js";
 
 /** @import { Percentiles, Run } from "./outcomes.js" */
 /** @import { Revision } from "./revisions.js" */
@@ -120,7 +121,7 @@ export function historyView(action) {
     return { height: parts.length && size.height, label: `${measure.name} of the last ${counted(stats[range].length, range.slice(0, -1))}`, parts };
   });
   const element = h("section.card", { id: "history", "aria-labelledby": "history-heading", hidden: true },
-    h("div.tools", h("h2", { id: "history-heading" }, "Recent runs"), h("span.push"),
+    h("div.tools", h("h2", { id: "history-heading" }, "Recent runs"), h("span.faint", isUTC ? "in UTC" : "in local time"), h("span.push"),
       segments("Measure", MEASURES.map((it) => [it.name, it]), measure, (/** @type {Measure} */ it) => { measure = it; draw(); }),
       segments("Range", [["By run", "runs"], ["By hour", "hours"], ["By day", "days"]], range, (/** @type {Range} */ it) => { range = it; draw(); })),
     figures, plot.element, key, edits);

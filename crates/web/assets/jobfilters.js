@@ -76,7 +76,7 @@ export function filterOf(state, actions) {
     // A link to the jobs of a notifier's own action must show them.
     withoutNotifications: !state.notifications && !action,
   };
-  const due = state.due ? state.due !== "false" : hidesLater || undefined;
+  const due = state.due ? { true: true, false: false }[state.due] : hidesLater || undefined;
   return { ...Object.fromEntries(Object.entries(all).filter(([, value]) => value)), due, exitCode: exitCode ? Number(exitCode) : undefined };
 }
 

@@ -11,6 +11,8 @@ const BLOCK = 200;
 const FETCH = 10000;
 const KEPT_MAX = 200000;
 const RETRY_MS = 1000;
+// Finished output of up to this many lines gets a low box, which leaves the result in view.
+const SHORT_LINES_MAX = 6;
 const SOURCES = { stdout: "", stderr: "E", stint: "S" };
 
 // A line as the job has written it: the API ends what goes on in the next line in \x.., and writes a backslash
@@ -32,7 +34,7 @@ export function logView(id, current, ended) {
   const search = h("input", { type: "search", placeholder: "Search", "aria-label": "Search the output", "data-search": "" });
   const found = h("span.faint", { role: "status" });
   const said = h("span.faint", { role: "status" });
-  const box = region("div.log", "Output");
+  const box = region(current().finishedAt && current().lineCount <= SHORT_LINES_MAX ? "div.log.short" : "div.log", "Output");
   const earlier = h("button.more", { type: "button", hidden: true });
   const later = h("button.more", { type: "button", hidden: true });
   const body = h("div.lines");
@@ -330,7 +332,7 @@ export function logView(id, current, ended) {
   tail().catch((error) => { say(error.message); setTimeout(() => again().then(() => tail()).catch(problem), RETRY_MS); });
   const element = h("section.card.output", { "aria-labelledby": "output-title" },
     h("div.tools", h("h2", { id: "output-title" }, "Output"), said,
-      h("span.push"), search, found, h("button.small", { type: "button", "aria-label": "Previous match", onclick: () => step(-1) }, "↑"), h("button.small", { type: "button", "aria-label": "Next match", onclick: () => step(1) }, "↓"),
+      h("span.push"), search, found, h("span.pages", h("button.small", { type: "button", "aria-label": "Previous match", onclick: () => step(-1) }, "↑"), h("button.small", { type: "button", "aria-label": "Next match", onclick: () => step(1) }, "↓")),
       which, count, h("label.check", wrap, " wrap"), h("label.check", times, " timestamps")),
     box,
     h("div.tools", act("Start", { "data-key-press": "s" }, head), act("End", { "data-key-press": "e" }, () => (view.isAtEnd ? (setFollowing(true), toEnd()) : tail())), follow,

@@ -44,4 +44,4 @@ export function plainError(text, field) {
  * Words the name of an operation, such as PutCron.
  * @param {string} name
  */
-export const operationName = (name) => name.replace(/(?<=[a-z])[A-Z]/g, (it) => ` ${it.toLowerCase()}`).replace(/^Put\b/, "Save").replace(/\bcron/, "schedule");
+export const operationName = (name) => name.replace(/(?<=[a-z])[A-Z]/g, (it) => ` ${it.toLowerCase()}`).replace(/^Put\b/, "Save").replace(/^Close$/, "Create first token").replace(/\bcron/, "schedule");

@@ -65,7 +65,8 @@ function row(queue) {
     jobs("waiting", queue.due, `/jobs${query({ action, status: "waiting" })}`),
     jobs("running", queue.running, `/jobs${query({ action, status: "running,cancel_request" })}`),
     jobs("failed", queue.unresolved, unresolvedJobs(queue)),
-    jobs("later", queue.scheduled, `/jobs${query({ action, status: "waiting", due: false })}`),
+    // These include the jobs that wait for others, although their own time has come.
+    jobs("later", queue.scheduled, `/jobs${query({ action, status: "waiting", due: "any" })}`),
     queue.oldestDue && ago(queue.oldestDue),
     queue.arrivalsPerMinute && number(queue.arrivalsPerMinute),
     queue.completionsPerMinute && number(queue.completionsPerMinute),

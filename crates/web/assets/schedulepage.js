@@ -4,7 +4,7 @@ import { act, confirm, fill, h, header, keyed, region, toast, visible } from "./
 import { get, may, query, remove } from "./api.js";
 import { backfillButton, drawBackfill, holeButtons } from "./backfill.js";
 import { called, cronButtons, declaredBy, hasNextRun, lastJob, nextRun, outcome, place, skippedTicks, ticksOf } from "./cron.js";
-import { SKIP_REASONS, amounts, counted, number, parameters, pill, short, shownZone, span, time, zoned } from "./format.js";
+import { SKIP_REASONS, amounts, counted, number, parameters, pill, short, shownZone, span, zoned } from "./format.js";
 import { gridView } from "./grid.js";
 import { historyView } from "./history.js";
 import { fact } from "./jobdetails.js";
@@ -187,7 +187,7 @@ function drawDetails(cron) {
     fact("If runs are missed", missed, h("span.why", `A run is missed once it is ${cron.missedWindow} late.`)), fact("If a run is still going", overlap),
     fact("If a run cannot start", cron.expires && `it is skipped after ${cron.expires}`),
     fact("Parameters", parameters(cron.parameters)), fact("Capacity", cron.capacityMap && amounts(cron.capacityMap)), fact("Retries", cron.noRetries ? "none" : String(cron.retries || "as the action says")),
-    fact("Last run", outcome(cron)), fact("Last success", cron.health?.lastSuccess && time(cron.health.lastSuccess)), fact("Success expected by", cron.health?.expectedBy && time(cron.health.expectedBy)),
+    fact(isUTC ? "Last run" : "Last run, local time", outcome(cron)), fact("Last success", cron.health?.lastSuccess && zoned(cron.health.lastSuccess, cron.timeZone, true)), fact("Success expected by", cron.health?.expectedBy && zoned(cron.health.expectedBy, cron.timeZone, true)),
     fact("Started so far", counted(cron.fired, "scheduled run")), fact("Skipped so far", skippedTicks(cron))));
 }
 

@@ -94,7 +94,7 @@ function drawAudit() {
     keyed(rows, records.slice(0, AUDIT_ROWS), (it) => it.index, (it) => h("tr",
       h("td.num", time(it.at)), h("td", it.user || h("span.faint", "anonymous")), h("td", operationName(it.operation)),
       h("td", it.result === "OK" ? h("span.pill.good", "OK") : h("span.pill.bad", it.result.toLowerCase().replaceAll("_", " "))),
-      h("td.object", /Job/.test(it.operation) && /^[0-9a-f-]{36}$/.test(it.object) ? h("a", { href: `/jobs/${it.object}` }, h("code", short(it.object))) : h("code", { title: it.object }, it.object)),
+      h("td.object", /^(Submit|Retry|ResumeRun|Correct|Update|(Force)?Cancel|Approve|Reject|Dismiss|Delete)$/.test(it.operation) && /^[0-9a-f-]{36}$/.test(it.object) ? h("a", { href: `/jobs/${it.object}` }, h("code", short(it.object))) : h("code", { title: it.object }, it.object)),
       h("td", h("code", it.remote)), h("td", h("code", it.requestID))));
     const turn = (to) => { start = to; load().catch(problem); };
     fill(none, records.length === 0 && "No record matches.");

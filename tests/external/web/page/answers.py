@@ -28,6 +28,16 @@ BUTTON_PLACE = """
     const box = document.querySelector(arguments[0]).getBoundingClientRect();
     return { x: box.x + box.width / 2, y: box.y + box.height / 2 };
 """
+HOURS_READ = """
+    const urls = performance.getEntriesByType("resource").map((it) => new URL(it.name)).filter((it) => it.pathname.endsWith("/statistics"));
+    return Math.max(...urls.map((it) => Date.now() - Date.parse(it.searchParams.get("since")))) / 3600000;
+"""
+# The time between the first and the last label of the chart's axis.
+AXIS_MINUTES = """
+    const labels = [...document.querySelectorAll("#activity text[text-anchor=middle]")].map((it) => /(\\d+):(\\d+)/.exec(it.textContent));
+    const minutes = labels.map((it) => (it ? it[1] * 60 + Number(it[2]) : 0));
+    return (minutes.at(-1) - minutes[0] + 1440) % 1440;
+"""
 
 
 @contextmanager
@@ -60,6 +70,9 @@ def a_backlog_comes_first_and_later_jobs_are_spared(cluster: Cluster, browser: B
         browser.until_text("send-mail", "#activity [data-name=Waiting]")
         assert int(browser.text("[data-name=Waiting] dd")) >= 400 and "none" not in browser.text("[data-name='Oldest wait'] dd")
         browser.find("#activity polyline.queued")
+        browser.click("#activity label", "24 hours")
+        until("the samples of a day", lambda: round(browser.js(HOURS_READ)) == 24)
+        until("an axis of hours", lambda: browser.js(AXIS_MINUTES) >= 4 * 60)
         browser.until_text("70", "[data-name='Delayed jobs'] dd")
 
         browser.go(f"{cluster.url(0)}/jobs?text=d-MAI")
@@ -181,7 +194,19 @@ def a_schedule_names_its_own_days_and_its_repairs(cluster: Cluster, browser: Bro
         browser.until_text(f"no more runs: its last day is {yesterday}", "main")
 
 
+def a_blocked_job_is_counted_where_it_is_listed(cluster: Cluster, browser: Browser) -> None:
+    with post_office(cluster):
+        [later] = send(cluster, range(1), delay="20h")
+        blocked = cluster.submit("archive", parameters={"seconds": "0"}, after=[later])
+        browser.sign_in(cluster.url(0), cluster.secrets["viewer"], "/queues")
+        browser.click("tr[data-key=archive] [data-name=later]")
+        until("the blocked job", lambda: rows(browser) == [blocked])
+        browser.go(f"{cluster.url(0)}/jobs?status=waiting&due=false")
+        until("the count of the rows", lambda: later in (it := rows(browser)) and browser.text(".tabs [data-name=Later]") == f"Later {len(it)}")
+
+
 TESTS = [
+    a_blocked_job_is_counted_where_it_is_listed,
     a_backlog_comes_first_and_later_jobs_are_spared,
     a_control_hits_what_it_was_aimed_at,
     failures_show_their_variants_and_tries,
