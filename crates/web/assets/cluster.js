@@ -14,7 +14,7 @@ const PLOTTED_MS = 8 * 60 * 60 * 1000;
 
 const main = document.getElementById("main");
 const title = h("div.title", h("h1", "Cluster"));
-const warnings = h("div", { id: "warnings" });
+const warnings = h("div");
 const members = h("tbody");
 const facts = h("section.card", { "aria-label": "This replica" });
 const disk = h("section.card", { "aria-label": "Disk" });

@@ -1,7 +1,6 @@
 """Compares a job's page and the job list with the model of tests/external/clients/work.py."""
 
 import pathlib
-import random
 import tempfile
 import threading
 from collections.abc import Iterator
@@ -16,7 +15,6 @@ from work_interfaces import LATER, NOT_OFFERED, TIMEOUT_SECONDS, Interface
 
 # While the browser shows one case, the other threads prepare and verify theirs.
 THREADS = 3
-SAMPLE = 5
 LATEST_STATUS = "#outcome [data-name=latest] + .pill, main:not(:has([data-name=latest])) .title .pill"
 TRIES = """
     const ends = { "exit 0": "done", "exit 1": "error" };
@@ -203,10 +201,15 @@ def views(browser: Browser) -> list[Interface]:
 
 
 def an_earlier_id_reaches_its_work(cluster: Cluster, browser: Browser) -> None:
-    cases = work.cases_of(views(browser), [*work.OPERATIONS, "status"], None)
-    changes = [it for it in cases if it[2] < 2 and work.model(it[1], it[0])[1:] != (it[0], 3)]
+    page, rows = views(browser)
+    cases = [
+        ("failed", "dismiss", 0, page),
+        ("dismissed", "retry", 1, page),
+        ("done", "result", 0, page),
+        ("waiting", "cancel", 1, rows),
+    ]
     with work.started(cluster.stint) as own:
-        failures = work.differences(own, random.Random(1).sample(changes, SAMPLE), THREADS)
+        failures = work.differences(own, cases, THREADS)
         browser.driver.get("about:blank")
     assert not failures, failures
 
