@@ -1,5 +1,6 @@
 //! The phases of a drill: a trial without faults, the load, the wait for the canaries, and the cleanup.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -8,13 +9,13 @@ use std::time::{Duration, Instant};
 use futures_util::future::{join, join_all};
 use parking_lot::Mutex;
 use stint_client::{Client, is_over, v0};
-use stint_tls::Outgoing;
 use tokio::time::{sleep, timeout};
 
+use crate::attempts::FirstAttempts;
+use crate::caller::{Call, Caller, Protocol};
 use crate::canary::{self, Canaries};
 use crate::error::Error;
-use crate::evidence::{Clock, Outage, Run, cluster_time, ms, rfc3339, seconds};
-use crate::http::Http;
+use crate::evidence::{Clock, Outage, Probe, Run, cluster_time, ms, rfc3339, seconds};
 use crate::judge::Judge;
 use crate::limits::{
     EXPIRY_MARGIN, OUTAGE_MIN_MS, POLL_INTERVAL, START_NOTICE_DELAY, WORKERS_INTERVAL_MS,
@@ -25,8 +26,8 @@ use crate::options::{Options, Target};
 use crate::probes::{LONG_PREFIX, Probes};
 use crate::records::{Records, find_job};
 use crate::report::{Impact, Report};
-use crate::timeline;
 use crate::witness::Witness;
+use crate::{attempts, bystanders, timeline};
 
 /// One drill. Call [`Self::clean_up`] after [`Self::run`], whatever its result.
 pub struct Drill {
@@ -53,7 +54,7 @@ impl Drill {
             v0::DeclareRequest { dry_run: true, ..canaries.declaration(&options, &witness) };
         target.client.declare(trial).await?;
         let probes = Probes {
-            tls: Outgoing::to_replicas(target.ca.as_deref(), None)?,
+            caller: Caller::new(&target)?,
             target,
             canaries,
             clock: Clock(Instant::now()),
@@ -92,7 +93,9 @@ impl Drill {
                     () = interrupt() => {}
                 }
                 self.probes.is_stopping.store(true, Ordering::Relaxed);
-                note("waiting for the last canaries; Ctrl-C skips this");
+                if !self.options.announces_faults {
+                    note("waiting for the last canaries; Ctrl-C skips this");
+                }
                 let mut records = Err("it did not respond".to_owned());
                 let settled = tokio::select! {
                     at = timeout(settle, Box::pin(self.settle(first_tick, &mut records))) => at.ok(),
@@ -137,8 +140,9 @@ impl Drill {
         }
     }
 
-    /// Shows a progress message with the drill's time.
-    pub fn announce(&self, text: &str) {
+    /// Shows a fault that the caller is about to cause. Until the next, only this replica's worker may lose its lease.
+    pub fn announce(&self, replica: &str, text: &str) {
+        self.probes.evidence.lock().targets.push((self.now(), replica.to_owned()));
         (self.options.note)(&format!("{:>8}  {text}", seconds(self.now())));
     }
 
@@ -179,13 +183,13 @@ impl Drill {
 
     /// Waits until the first canary has succeeded and can be read over HTTP.
     async fn wait_for_first(&self, id: &str) -> Result<(), Error> {
-        let mut http = Http::new(&self.probes.target, &self.probes.tls);
         let began = Instant::now();
         let mut is_explained = false;
         loop {
             let job = self.client().get_job(id).await?;
             let problem = if job.status == "done" {
-                let Err(error) = http.job(id).await else { return Ok(()) };
+                let read = self.probes.caller.attempt(Protocol::Http, Call::Get(id)).await;
+                let Err(error) = read else { return Ok(()) };
                 format!("the HTTP API fails at {error}")
             } else if is_over(&job) {
                 let reason = job.attempts.last().map_or(&job.status, |attempt| &attempt.reason);
@@ -218,6 +222,7 @@ impl Drill {
                 "{address} may belong to another cluster: {error}; select one with --address"
             )));
         }
+        self.probes.caller.record_health(address, cron.is_ok());
         if let Ok(status) = status {
             self.observer.lock().status(self.now(), address, &status);
         }
@@ -254,6 +259,7 @@ impl Drill {
         let has_leader = !status?.leader.is_empty();
         *responded = self.now();
         let read = self.probes.read(async |id| find_job(client, id).await).await;
+        self.probes.caller.record_health(address, read.is_ok());
         // One failure is normal, because a partitioned replica needs some time to give up its leader.
         *failed = (has_leader && read.is_err()).then(|| earlier.unwrap_or(*responded));
         self.observer.lock().failing(failed.and(earlier), self.now(), address);
@@ -268,6 +274,9 @@ impl Drill {
     }
 
     fn announce_faults(&self) {
+        if self.options.announces_faults {
+            return;
+        }
         for line in self.observer.lock().announcements() {
             (self.options.note)(&line);
         }
@@ -321,18 +330,13 @@ impl Drill {
         let observer = self.observer.lock();
         let judge = Judge { evidence, records, ticks, now };
         let findings = judge.findings();
-        let mut outages = evidence.outages.clone();
         let open = evidence.calls.values().map(|call| Outage { until_ms: now, ..call.clone() });
-        let mut has_recovered = true;
-        for call in open.filter(|call| call.length_ms() >= OUTAGE_MIN_MS) {
-            notes.push(format!(
-                "{} had not recovered at the end. {}",
-                call.probe.label(),
-                call.error
-            ));
-            outages.push(call);
-            has_recovered = false;
+        let mut outages: Vec<_> = open.filter(|call| call.length_ms() >= OUTAGE_MIN_MS).collect();
+        let has_recovered = outages.is_empty();
+        for Outage { probe, error, .. } in &outages {
+            notes.push(format!("{} had not recovered at the end. {error}", probe.label()));
         }
+        outages.splice(..0, evidence.outages.iter().cloned());
         if findings.witnessed_runs < findings.runs {
             notes.push(self.unwitnessed_advice());
         }
@@ -347,11 +351,13 @@ impl Drill {
         let mut faults = observer.faults.clone();
         faults.sort_by_key(|fault| fault.at_ms);
         let longest_outage_ms = outages.iter().map(Outage::length_ms).max().unwrap_or_default();
+        let first_attempts = attempts::count(&evidence.attempts, &faults);
+        let bystanders = bystanders::find(&observer, evidence);
         let (verdict, summary) = findings.conclude(&Impact {
             has_fault: !faults.is_empty(),
             has_tested: faults.iter().any(|fault| has_hit(fault, records, origin)),
             has_recovered,
-            failure: self.failure(&observer, longest_outage_ms, now),
+            failure: self.failure(&observer, &first_attempts, &bystanders, longest_outage_ms),
         });
         Report {
             verdict,
@@ -364,17 +370,26 @@ impl Drill {
             longest_outage_ms,
             lanes: timeline::lanes(&judge, &observer, &outages, origin),
             outages,
+            first_attempts,
+            bystanders,
+            lists_faults: !self.options.announces_faults,
             reads: evidence.reads,
             findings,
             notes,
         }
     }
 
-    fn failure(&self, observer: &Observer, longest_outage_ms: i64, now: i64) -> Option<String> {
+    fn failure(
+        &self,
+        observer: &Observer,
+        attempts: &BTreeMap<Probe, FirstAttempts>,
+        bystanders: &BTreeSet<String>,
+        longest_outage_ms: i64,
+    ) -> Option<String> {
         let failing =
             observer.faults.iter().filter(|fault| fault.kind == FaultKind::AddressFailing);
         let longest = failing
-            .map(|it| it.until_ms.unwrap_or(now) - it.at_ms)
+            .map(|it| it.until_ms.unwrap_or_else(|| self.now()) - it.at_ms)
             .fold(longest_outage_ms, i64::max);
         let limit = ms(self.options.max_outage);
         let outage = (longest > limit).then(|| {
@@ -383,7 +398,18 @@ impl Drill {
         let damage = observer
             .damage()
             .map(|it| format!("the cluster ended less healthy than it began: {it}"));
-        outage.into_iter().chain(damage).reduce(|first, second| format!("{first}, and {second}"))
+        let max = self.options.max_errors;
+        let excessive = attempts.iter().filter(|(_, it)| it.exceeds(max));
+        let errors =
+            excessive.max_by_key(|(_, it)| it.errors * 1_000 / it.count).map(|(probe, it)| {
+                let (errors, calls) = (it.share(it.errors), probe.label());
+                format!("{errors} of the {calls} were errors, which exceeds --max-errors ({max}%)")
+            });
+        let ids: Vec<_> = bystanders.iter().map(String::as_str).collect();
+        let leases = (!ids.is_empty())
+            .then(|| format!("workers that no fault touched lost their lease: {}", ids.join(", ")));
+        let all = [outage, errors, leases, damage].into_iter().flatten();
+        all.reduce(|first, second| format!("{first}, and {second}"))
     }
 
     fn unwitnessed_advice(&self) -> String {

@@ -6,6 +6,8 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 use stint_client::Timestamp;
 
+use crate::caller::Protocol;
+
 /// The name of every canary that a tick creates.
 pub(crate) const TICK_NAME: &str = "tick";
 
@@ -32,8 +34,28 @@ pub(crate) struct Evidence {
     /// The job and time of each read that contradicted an earlier response.
     pub(crate) stale_reads: Vec<(String, i64)>,
     pub(crate) outages: Vec<Outage>,
-    /// The calls in progress, each of which may become an outage.
+    /// The time since which each probe has been waiting for a success, which may become an outage.
     pub(crate) calls: BTreeMap<Probe, Outage>,
+    /// The attempts that have ended.
+    pub(crate) attempts: BTreeMap<Probe, Vec<Attempt>>,
+    /// The time and the replica of each fault, if the drill's caller causes them.
+    pub(crate) targets: Vec<(i64, String)>,
+}
+
+/// One request of a probe.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Attempt {
+    pub(crate) at: i64,
+    pub(crate) until: i64,
+    pub(crate) outcome: Outcome,
+    pub(crate) is_first: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Outcome {
+    Success,
+    Error,
+    Timeout,
 }
 
 /// An acknowledged submission.
@@ -75,6 +97,17 @@ impl Probe {
     pub(crate) const ALL: [Self; 4] =
         [Self::GrpcWrite, Self::GrpcRead, Self::HttpWrite, Self::HttpRead];
 
+    pub(crate) fn protocol(self) -> Protocol {
+        match self {
+            Self::GrpcWrite | Self::GrpcRead => Protocol::Grpc,
+            Self::HttpWrite | Self::HttpRead => Protocol::Http,
+        }
+    }
+
+    pub(crate) fn is_write(self) -> bool {
+        matches!(self, Self::GrpcWrite | Self::HttpWrite)
+    }
+
     pub(crate) fn label(self) -> &'static str {
         match self {
             Self::GrpcWrite => "gRPC submissions",
@@ -85,7 +118,7 @@ impl Probe {
     }
 }
 
-/// The time from the first attempt of a slow or failed call to its success.
+/// The time from the start of a slow or failed attempt until it or a later one succeeded.
 #[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Outage {

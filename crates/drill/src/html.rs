@@ -4,6 +4,9 @@ use std::collections::BTreeSet;
 
 use crate::evidence::seconds;
 
+/// The header and the rows of a table.
+pub(crate) type Table<const N: usize> = ([&'static str; N], Vec<[String; N]>);
+
 /// One row of the timeline.
 #[derive(Debug)]
 pub(crate) struct Lane {
@@ -47,7 +50,10 @@ pub(crate) fn element(tag: &str, text: &str) -> String {
     format!("<{tag}>{}</{tag}>", escape(text))
 }
 
-pub(crate) fn table(head: &[&str; 3], rows: &[[String; 3]]) -> String {
+pub(crate) fn table<const N: usize>((head, rows): &Table<N>) -> String {
+    if rows.is_empty() {
+        return String::new();
+    }
     let mut lines = vec![head.map(|cell| element("th", cell)).concat()];
     lines.extend(rows.iter().map(|row| row.each_ref().map(|cell| element("td", cell)).concat()));
     format!("<table><tr>{}</tr></table>", lines.join("</tr>\n<tr>"))

@@ -2,11 +2,17 @@
 
 use std::time::Duration;
 
-/// The pause between submissions over one protocol. A production cluster hardly notices four jobs a second.
+/// The time between submissions over one protocol. A production cluster hardly notices four jobs a second.
 pub(crate) const WRITE_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The pause between reads over one protocol, which is the resolution of an outage.
+/// The time between reads over one protocol, which is the resolution of an outage.
 pub(crate) const READ_INTERVAL: Duration = Duration::from_millis(100);
+
+/// A call is repeated after this long without a response, so that a silent address does not prolong an outage.
+pub(crate) const OVERDUE_MS: i64 = 200;
+
+/// The connections to one address that stay open between calls. All probes may call at once.
+pub(crate) const IDLE_CONNECTIONS_MAX: usize = 8;
 
 /// The pause between polls of a status.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -37,6 +43,21 @@ pub(crate) const TOLERANCE_MS: i64 = 250;
 
 /// A call that takes this long is an outage, even if it succeeds.
 pub(crate) const OUTAGE_MIN_MS: i64 = 500;
+
+/// A first attempt that takes this long is slow.
+pub(crate) const SLOW_MS: i64 = 1_000;
+
+/// The time that a cluster has to recover from a fault, before failed and slow attempts are errors.
+pub(crate) const GRACE_MS: i64 = 2_000;
+
+/// Errors that are no further apart than this share one grace period.
+pub(crate) const EPISODE_GAP_MS: i64 = 1_000;
+
+/// The time that the drill may need to notice a fault.
+pub(crate) const NOTICE_MS: i64 = 5_000;
+
+/// The time after its end in which a fault can explain a lost lease. It exceeds the default lease.
+pub(crate) const CAUSE_MS: i64 = 15_000;
 
 /// A job that starts this long after it was due is late.
 pub(crate) const LATE_MS: i64 = 5_000;

@@ -31,6 +31,10 @@ pub struct Options {
     pub settle: Duration,
     /// The longest outage with which the drill passes.
     pub max_outage: Duration,
+    /// The highest percentage of errors among first attempts with which the drill passes.
+    pub max_errors: f64,
+    /// Whether the caller causes and announces the faults. The drill then prints no progress of its own.
+    pub announces_faults: bool,
     /// The workers that may run canaries.
     pub selector: Option<String>,
     /// The local address for the canaries' reports.

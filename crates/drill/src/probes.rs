@@ -1,20 +1,24 @@
 //! The load: submissions and reads over both protocols, and long canaries for a fault to interrupt.
 //!
-//! Each probe makes one call at a time and repeats it until it succeeds, so an outage builds no backlog of calls.
+//! Each probe starts its calls at a fixed rate, whether or not the earlier ones have ended. An outage therefore affects
+//! its true share of them, and ends when the cluster recovers and not when an attempt times out.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use futures_util::StreamExt as _;
 use futures_util::future::{join, join_all};
+use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use stint_client::{is_over, v0};
-use stint_tls::Outgoing;
-use tokio::time::sleep;
+use tokio::time::{MissedTickBehavior, interval, sleep};
 
+use crate::caller::{Call, Caller, Failure};
 use crate::canary::Canaries;
-use crate::evidence::{Accepted, Clock, Evidence, Outage, Probe, cluster_time};
-use crate::http::Http;
-use crate::limits::{LONG_JOBS, OUTAGE_MIN_MS, READ_INTERVAL, WRITE_INTERVAL};
+use crate::evidence::{
+    Accepted, Attempt, Clock, Evidence, Outage, Outcome, Probe, cluster_time, ms,
+};
+use crate::limits::{LONG_JOBS, OUTAGE_MIN_MS, OVERDUE_MS, READ_INTERVAL, WRITE_INTERVAL};
 use crate::options::Target;
 use crate::records::find_job;
 
@@ -23,12 +27,12 @@ pub(crate) const LONG_PREFIX: &str = "long";
 
 pub(crate) struct Probes {
     pub(crate) target: Target,
-    pub(crate) tls: Outgoing,
+    pub(crate) caller: Caller,
     pub(crate) canaries: Canaries,
     pub(crate) clock: Clock,
     pub(crate) evidence: Mutex<Evidence>,
     pub(crate) submissions: AtomicU64,
-    /// Whether the probes end after their current call.
+    /// Whether the probes start no further calls.
     pub(crate) is_stopping: AtomicBool,
 }
 
@@ -53,49 +57,70 @@ impl Probes {
         self.canaries.job(&format!("{prefix}-{number}"), length)
     }
 
+    /// Starts the calls of one probe until it is dropped. In between, it repeats the latest if none has succeeded.
     async fn repeat(&self, probe: Probe) {
-        let mut http = Http::new(&self.target, &self.tls);
-        // The first call may have to pass addresses that were down before the drill.
-        let mut has_connected = false;
-        while self.is_running() {
-            let job = self.next_job("short", Duration::ZERO);
-            let at_ms = self.clock.now();
-            let mut call = Outage { probe, at_ms, until_ms: at_ms, error: String::new() };
+        let period = if probe.is_write() { ms(WRITE_INTERVAL) / ms(READ_INTERVAL) } else { 1 };
+        let mut ticks = interval(READ_INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        ticks.reset();
+        let mut attempts = FuturesUnordered::new();
+        let mut job = v0::SubmitJobRequest::default();
+        for tick in 0_i64.. {
+            let is_first = tick % period == 0 && self.is_running();
+            if is_first && probe.is_write() {
+                job = self.next_job("short", Duration::ZERO);
+            }
+            if is_first || self.is_overdue(probe) {
+                attempts.push(self.attempt(probe, job.clone(), is_first));
+            }
             loop {
-                self.evidence.lock().calls.insert(probe, call.clone());
-                let Err(error) = self.attempt(probe, &mut http, &job).await else { break };
-                call.error = error;
-                sleep(READ_INTERVAL).await;
+                tokio::select! {
+                    biased;
+                    Some(()) = attempts.next() => {}
+                    _ = ticks.tick() => break,
+                }
             }
-            call.until_ms = self.clock.now();
-            self.evidence.lock().calls.remove(&probe);
-            if call.length_ms() >= OUTAGE_MIN_MS || (has_connected && !call.error.is_empty()) {
-                self.evidence.lock().outages.push(call);
-            }
-            has_connected = true;
-            let is_write = matches!(probe, Probe::GrpcWrite | Probe::HttpWrite);
-            sleep(if is_write { WRITE_INTERVAL } else { READ_INTERVAL }).await;
         }
     }
 
-    async fn attempt(
-        &self,
-        probe: Probe,
-        http: &mut Http<'_>,
-        job: &v0::SubmitJobRequest,
-    ) -> Result<(), String> {
-        let text = |error: stint_client::Error| error.to_string();
-        match probe {
-            Probe::GrpcWrite => self.submit(job.clone()).await.map(drop).map_err(text),
-            Probe::HttpWrite => http.submit(job).await.map(|job| self.accept(&job)),
-            Probe::GrpcRead => {
-                self.read(async |id| find_job(&self.target.client, id).await).await.map_err(text)
-            }
-            Probe::HttpRead => self.read(async |id| http.job(id).await).await,
+    fn is_overdue(&self, probe: Probe) -> bool {
+        let evidence = self.evidence.lock();
+        let call = evidence.calls.get(&probe);
+        call.is_some_and(|it| !it.error.is_empty() || self.clock.now() - it.at_ms >= OVERDUE_MS)
+    }
+
+    async fn attempt(&self, probe: Probe, job: v0::SubmitJobRequest, is_first: bool) {
+        let at = self.clock.now();
+        let call = Outage { probe, at_ms: at, until_ms: at, error: String::new() };
+        self.evidence.lock().calls.entry(probe).or_insert(call);
+        let result = if probe.is_write() {
+            let result = self.caller.attempt(probe.protocol(), Call::Submit(&job)).await;
+            result.map(|job| job.iter().for_each(|job| self.accept(job)))
+        } else {
+            self.read(async |id| self.caller.attempt(probe.protocol(), Call::Get(id)).await).await
+        };
+        let outcome = match result {
+            Ok(()) => Outcome::Success,
+            Err(Failure::Error(..)) => Outcome::Error,
+            Err(Failure::Timeout(_)) => Outcome::Timeout,
+        };
+        let until = self.clock.now();
+        let evidence = &mut *self.evidence.lock();
+        evidence.attempts.entry(probe).or_default().push(Attempt { at, until, outcome, is_first });
+        let Some(call) = evidence.calls.get_mut(&probe).filter(|call| call.at_ms <= at) else {
+            return;
+        };
+        call.until_ms = until;
+        if let Err(failure) = result {
+            call.error = failure.to_string();
+        } else if let Some(call) = evidence.calls.remove(&probe)
+            && (call.length_ms() >= OUTAGE_MIN_MS || !call.error.is_empty())
+        {
+            evidence.outages.push(call);
         }
     }
 
-    /// Submits a canary over gRPC, and returns its id.
+    /// Submits a canary with retries, and returns its id.
     pub(crate) async fn submit(
         &self,
         job: v0::SubmitJobRequest,
@@ -108,7 +133,7 @@ impl Probes {
     fn accept(&self, job: &v0::Job) {
         let due = job.scheduled_at.map_or(0, cluster_time);
         let mut evidence = self.evidence.lock();
-        evidence.accepted.insert(job.id.clone(), Accepted { at: self.clock.now(), due });
+        evidence.accepted.entry(job.id.clone()).or_insert(Accepted { at: self.clock.now(), due });
         evidence.latest = Some((job.id.clone(), false));
     }
 

@@ -1,14 +1,18 @@
 //! The result of a drill. Its JSON form is an interface for scripts.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 use stint_text::counted;
 
+use crate::attempts::FirstAttempts;
 use crate::evidence::{Outage, Probe, seconds};
-use crate::html::{self, Lane};
+use crate::html::{self, Lane, Table};
 use crate::limits::{DETAILS_MAX, OUTAGE_MIN_MS};
 use crate::observer::Fault;
+
+/// A function that formats a table for a terminal.
+type Format<const N: usize> = fn(&[&str; N], Vec<[String; N]>) -> String;
 
 /// The conclusion of a drill.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -18,7 +22,7 @@ pub enum Verdict {
     Passed,
     /// A promise broke.
     Broken,
-    /// An outage was too long, or the cluster ended less healthy than it began.
+    /// Callers or untouched workers suffered too much, or the cluster ended less healthy than it began.
     Failed,
     /// The outcome of some calls, jobs or ticks is unknown, or no fault has hit a replica or a canary.
     Inconclusive,
@@ -42,6 +46,12 @@ pub struct Report {
     pub(crate) faults: Vec<Fault>,
     pub(crate) longest_outage_ms: i64,
     pub(crate) outages: Vec<Outage>,
+    pub(crate) first_attempts: BTreeMap<Probe, FirstAttempts>,
+    /// The workers that lost their lease although no fault touched them.
+    pub(crate) bystanders: BTreeSet<String>,
+    /// Whether the text has the table of faults.
+    #[serde(skip)]
+    pub(crate) lists_faults: bool,
     pub(crate) reads: u64,
     #[serde(flatten)]
     pub(crate) findings: Findings,
@@ -173,10 +183,15 @@ impl Findings {
 }
 
 impl Report {
-    /// Formats the report for a terminal. `table` formats a header and its rows.
-    pub fn text(&self, table: fn(&[&str; 3], Vec<[String; 3]>) -> String) -> String {
+    /// Formats the report for a terminal.
+    pub fn text(&self, narrow: Format<3>, wide: Format<6>) -> String {
         const EXAMPLES: usize = 3;
-        let mut parts: Vec<_> = self.tables().map(|(head, rows)| table(&head, rows)).collect();
+        let (faults, calls, checks) = (self.fault_table(), self.call_table(), self.check_table());
+        let mut parts = Vec::new();
+        if self.lists_faults && !self.faults.is_empty() {
+            parts.push(narrow(&faults.0, faults.1));
+        }
+        parts.extend([wide(&calls.0, calls.1), narrow(&checks.0, checks.1)]);
         let notable = self.findings.checks.iter();
         let notable =
             notable.filter(|(kind, check)| check.is_promise || **kind == CheckKind::Failed);
@@ -194,8 +209,8 @@ impl Report {
         body.push(html::element("p", &self.subject()));
         body.extend(self.notes.iter().map(|note| html::element("p", note)));
         body.push(html::timeline(&self.lanes, self.duration_ms));
-        let tables: String =
-            self.tables().rev().map(|(head, rows)| html::table(&head, &rows)).collect();
+        let (faults, calls, checks) = (self.fault_table(), self.call_table(), self.check_table());
+        let tables = [html::table(&checks), html::table(&calls), html::table(&faults)].concat();
         body.push(format!("<div class=\"tables\">{tables}</div>"));
         for check in self.findings.checks.values().filter(|check| !check.details.is_empty()) {
             body.push(html::element("h2", &format!("Examples: {}", check.label)));
@@ -221,7 +236,7 @@ impl Report {
         )
     }
 
-    fn tables(&self) -> impl DoubleEndedIterator<Item = ([&'static str; 3], Vec<[String; 3]>)> {
+    fn fault_table(&self) -> Table<3> {
         let faults = self.faults.iter().map(|fault| {
             let length = match fault.until_ms {
                 Some(until) if until == fault.at_ms => "-".to_owned(),
@@ -230,14 +245,26 @@ impl Report {
             };
             [fault.describe(), seconds(fault.at_ms), length]
         });
-        let outages = Probe::ALL.map(|probe| {
-            let own = self.outages.iter().filter(|outage| outage.probe == probe);
-            let label = probe.label().to_owned();
-            match own.max_by_key(|outage| outage.length_ms()) {
-                Some(outage) => [label, seconds(outage.length_ms()), seconds(outage.at_ms)],
-                None => [label, format!("under {}", seconds(OUTAGE_MIN_MS)), "-".to_owned()],
-            }
+        (["fault", "at", "lasted"], faults.collect())
+    }
+
+    fn call_table(&self) -> Table<6> {
+        let rows = self.first_attempts.iter().map(|(probe, attempts)| {
+            let own = self.outages.iter().filter(|outage| outage.probe == *probe);
+            let outage = match own.max_by_key(|outage| outage.length_ms()) {
+                Some(it) if it.length_ms() >= OUTAGE_MIN_MS => {
+                    format!("{} at {}", seconds(it.length_ms()), seconds(it.at_ms))
+                }
+                Some(_) | None => format!("under {}", seconds(OUTAGE_MIN_MS)),
+            };
+            let [failed, slow, errors] =
+                [attempts.failed, attempts.slow, attempts.errors].map(|it| attempts.share(it));
+            [probe.label().to_owned(), attempts.count.to_string(), failed, slow, errors, outage]
         });
+        (["first attempts", "made", "failed", "slow", "errors", "longest outage"], rows.collect())
+    }
+
+    fn check_table(&self) -> Table<3> {
         let checks = self.findings.checks.values().map(|check| {
             let result = match (check.count, check.unknown) {
                 (0, 0) => "ok",
@@ -251,11 +278,6 @@ impl Report {
             };
             [check.label.to_owned(), found, result.to_owned()]
         });
-        let tables = [
-            (["fault", "at", "lasted"], faults.collect()),
-            (["calls", "longest outage", "at"], Vec::from(outages)),
-            (["check", "found", "result"], checks.collect()),
-        ];
-        tables.into_iter().filter(|(_, rows)| !rows.is_empty())
+        (["check", "found", "result"], checks.collect())
     }
 }

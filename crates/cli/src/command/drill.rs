@@ -24,6 +24,7 @@ pub(crate) async fn run(
         job_time,
         settle,
         max_outage,
+        max_errors,
         listen,
         advertise,
     } = args;
@@ -39,6 +40,8 @@ pub(crate) async fn run(
         job_time,
         settle,
         max_outage,
+        max_errors,
+        announces_faults: false,
         selector,
         listen,
         advertise,
@@ -82,7 +85,7 @@ pub fn check_writable(page: Option<&Path>) -> anyhow::Result<()> {
 
 /// Prints the report, writes it to `page`, and returns the exit code for its verdict.
 pub fn show(report: &Report, printer: Printer, page: Option<&Path>) -> anyhow::Result<Exit> {
-    let shown = printer.show(report, |report| report.text(print::table_of));
+    let shown = printer.show(report, |report| report.text(print::table_of, print::table_of));
     if let Some(page) = page {
         fs::write(page, report.html())
             .with_context(|| format!("cannot write {}", page.display()))?;

@@ -30,7 +30,7 @@ pub enum Command {
     /// Test failover: run canary jobs while you cause a fault, and report a verdict. Requires an admin token.
     ///
     /// The drill causes no fault itself, and removes its canaries afterwards. Ctrl-C ends it early with a report.
-    /// It exits with 1 if a promise broke, no fault happened, or the cluster did not recover.
+    /// It exits with 1 if a promise broke, no fault happened, too many calls failed, or the cluster did not recover.
     Drill(Box<Drill>),
     /// Show recent counts of submitted, finished and waiting jobs, in 30-second intervals.
     ///
@@ -128,6 +128,9 @@ pub struct Drill {
     /// Fail if calls stop working for longer than this.
     #[arg(long, value_name = "DURATION", value_parser = up_to_minutes::<360>, default_value = "10s")]
     pub max_outage: Duration,
+    /// Fail if a larger share of first attempts fails or is slow, apart from the first 2 s of a fault.
+    #[arg(long, value_name = "PERCENT", value_parser = percentage, default_value = "1%")]
+    pub max_errors: f64,
     /// Receive the canaries' reports here [default: a free port of this host's address towards the cluster].
     #[arg(long, value_name = "IP:PORT")]
     pub listen: Option<SocketAddr>,
@@ -140,6 +143,11 @@ fn up_to_minutes<const MAX: u64>(text: &str) -> Result<Duration, String> {
     let length = stint_declare::length(text)?;
     let is_valid = (Duration::from_secs(1)..=Duration::from_mins(MAX)).contains(&length);
     if is_valid { Ok(length) } else { Err(format!("expected 1s to {MAX}m")) }
+}
+
+fn percentage(text: &str) -> Result<f64, &'static str> {
+    let number = text.strip_suffix('%').and_then(|number| number.parse::<f64>().ok());
+    number.filter(|it| (0.0..=100.0).contains(it)).ok_or("expected 0% to 100%, such as 0.5%")
 }
 
 fn host_and_port(text: &str) -> Result<(String, u16), &'static str> {

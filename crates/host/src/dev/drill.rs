@@ -80,6 +80,8 @@ impl LocalCluster {
             job_time: 2 * (lease_ttl + HOLD_TIME + CALM_TIME),
             settle: step_timeout,
             max_outage: step_timeout,
+            max_errors: 1.0,
+            announces_faults: true,
             selector: None,
             listen: None,
             advertise: None,
@@ -91,7 +93,7 @@ impl LocalCluster {
         let faults = Box::pin(async {
             print::note("the drill is running: it kills, pauses and partitions the leader");
             for fault in [Fault::Kill, Fault::Pause, Fault::Partition, Fault::OneWay] {
-                let step = timeout(step_timeout, self.cause(fault, &drill)).await;
+                let step = timeout(step_timeout, self.cause(fault, &drill, lease_ttl)).await;
                 caused =
                     step.context("the cluster did not fail over and recover in time").flatten();
                 if caused.is_err() {
@@ -110,7 +112,12 @@ impl LocalCluster {
         Ok(report)
     }
 
-    async fn cause(&mut self, fault: Fault, drill: &Drill) -> anyhow::Result<()> {
+    async fn cause(
+        &mut self,
+        fault: Fault,
+        drill: &Drill,
+        lease_ttl: Duration,
+    ) -> anyhow::Result<()> {
         sleep(CALM_TIME).await;
         let leader = wait_until_ready(&self.plan).await?;
         let mut all = self.plan.layouts.iter().zip(&mut self.replicas).zip(&mut self.relays);
@@ -123,30 +130,31 @@ impl LocalCluster {
             .context("no canary reported from the leader's worker; canaries need bash or nc")?;
         match fault {
             Fault::Kill => {
-                drill.announce(&format!("KILL the leader, {leader}"));
+                drill.announce(&leader, &format!("KILL the leader, {leader}"));
                 replica.signal(Signal::KILL)?;
                 // Its peers must see refused connections, as they would without a relay.
                 task.shutdown().await;
                 replica.wait_for_exit().await;
             }
             Fault::Pause => {
-                drill.announce(&format!("PAUSE the leader, {leader}"));
+                drill.announce(&leader, &format!("PAUSE the leader, {leader}"));
                 replica.signal(Signal::STOP)?;
             }
             Fault::Partition => {
-                drill.announce(&format!("PARTITION the leader, {leader}, from its peers"));
+                drill.announce(&leader, &format!("PARTITION the leader, {leader}, from its peers"));
                 self.isolated
                     .send_replace(replica.live_pid().map(|pid| Cut { pid, can_call: false }));
             }
             Fault::OneWay => {
-                drill.announce(&format!("BLOCK the peer port of the leader, {leader}"));
+                drill.announce(&leader, &format!("BLOCK the peer port of the leader, {leader}"));
                 self.isolated
                     .send_replace(replica.live_pid().map(|pid| Cut { pid, can_call: true }));
             }
         }
-        drill.wait_for_loss(&leader).await;
+        // A replica that can still call its peers need not lose its lease.
+        let longest = if matches!(fault, Fault::OneWay) { 2 * lease_ttl } else { Duration::MAX };
+        timeout(longest, drill.wait_for_loss(&leader)).await.ok();
         sleep(HOLD_TIME).await;
-        drill.announce(&format!("RESTORE {leader}"));
         if !replica.is_alive() {
             *task = relay(layout, &self.isolated).await?;
             *replica = Replica::spawn(layout)?;
