@@ -11,6 +11,9 @@ pub(crate) const READ_INTERVAL: Duration = Duration::from_millis(100);
 /// A call is repeated after this long without a response, so that a silent address does not prolong an outage.
 pub(crate) const OVERDUE_MS: i64 = 200;
 
+/// A probe with this many attempts in progress repeats none, which bounds its extra load on a slow cluster.
+pub(crate) const REPEAT_PENDING_MAX: usize = 3;
+
 /// The connections to one address that stay open between calls. All probes may call at once.
 pub(crate) const IDLE_CONNECTIONS_MAX: usize = 8;
 

@@ -18,7 +18,9 @@ use crate::canary::Canaries;
 use crate::evidence::{
     Accepted, Attempt, Clock, Evidence, Outage, Outcome, Probe, cluster_time, ms,
 };
-use crate::limits::{LONG_JOBS, OUTAGE_MIN_MS, OVERDUE_MS, READ_INTERVAL, WRITE_INTERVAL};
+use crate::limits::{
+    LONG_JOBS, OUTAGE_MIN_MS, OVERDUE_MS, READ_INTERVAL, REPEAT_PENDING_MAX, WRITE_INTERVAL,
+};
 use crate::options::Target;
 use crate::records::find_job;
 
@@ -70,7 +72,7 @@ impl Probes {
             if is_first && probe.is_write() {
                 job = self.next_job("short", Duration::ZERO);
             }
-            if is_first || self.is_overdue(probe) {
+            if is_first || attempts.len() < REPEAT_PENDING_MAX && self.is_overdue(probe) {
                 attempts.push(self.attempt(probe, job.clone(), is_first));
             }
             loop {
