@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::change::{alarm, consequence, ending, hold, notify, series};
+use crate::change::{alarm, cancellation, consequence, ending, hold, notify, series};
 use crate::record::{
     AttemptEnd, Ending, Event, Events, Job, JobId, Notification, Occasion, OnWorkerLoss, Phrase,
     Span, Status, limits,
@@ -50,6 +50,7 @@ pub(crate) fn end_run(state: &mut State, id: JobId, end: AttemptEnd) -> Option<A
     let job = state.change(id, |job| {
         job.end_attempt(now, end);
         job.extra_mut().token = None;
+        job.extra_mut().is_dismissed = false;
         job.extra_mut().submits.clear();
     })?;
     series::pass_slot(state, place, !is_lost);
@@ -62,10 +63,30 @@ pub(crate) fn give_back(state: &mut State, events: &mut Events, id: JobId) {
     if job.extra().series.is_some_and(|place| Some(place.first) != job.lease())
         && !job.has_used_lease()
     {
-        series::take_back(state, events, id, Status::Waiting);
+        take_back(state, events, id, Status::Waiting);
     } else {
         lose(state, events, id, Loss::Shutdown);
     }
+}
+
+/// Removes the attempt of a prefetched job.
+fn take_back(state: &mut State, events: &mut Events, id: JobId, status: Status) {
+    let must_hold = prepare_loss(state, events, id);
+    series::take_back(state, events, id, status);
+    if must_hold {
+        hold::hold_lost_run(state, id);
+    }
+}
+
+/// Cancels a dismissed job whose run is about to end without a result. Returns whether a restore has to hold the job.
+fn prepare_loss(state: &mut State, events: &mut Events, id: JobId) -> bool {
+    let Some(job) = state.jobs.get(&id) else { return false };
+    if !job.extra().is_dismissed {
+        return state.has_run_from_before_restore(job);
+    }
+    state.change(id, |job| job.extra_mut().is_dismissed = false);
+    cancellation::stop(state, events, id);
+    false
 }
 
 /// Ends the attempt of a job that has asked to run again after `delay`. It keeps its retries and its children.
@@ -97,8 +118,9 @@ pub(crate) fn snooze(state: &mut State, events: &mut Events, id: JobId, delay: S
 /// Removes one run from its worker. The job either ends or becomes claimable again.
 pub(crate) fn lose(state: &mut State, events: &mut Events, id: JobId, loss: Loss) {
     if state.jobs.get(&id).is_some_and(|job| job.is_prefetched()) {
-        return series::take_back(state, events, id, loss.status());
+        return take_back(state, events, id, loss.status());
     }
+    let must_hold = prepare_loss(state, events, id);
     let Some(job) = end_run(state, id, loss.attempt_end()) else { return };
     let worker = job.extra().worker.filter(|_| loss != Loss::Shutdown);
     let what = if loss == Loss::Outage { Phrase::lease_lost } else { Phrase::worker_lost };
@@ -132,7 +154,9 @@ pub(crate) fn lose(state: &mut State, events: &mut Events, id: JobId, loss: Loss
         if let Some(detail) = detail {
             notify_lost(state, events, &job, detail);
         }
-        hold::hold_lost_run(state, id);
+        if must_hold {
+            hold::hold_lost_run(state, id);
+        }
     }
     consequence::follow(state, events);
 }

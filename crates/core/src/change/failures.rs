@@ -245,9 +245,15 @@ pub(crate) fn retried(state: &mut State, events: &mut Events, retry: &mut Job) {
 }
 
 /// Gives up on a finished job. The proposer has found in history that it failed.
+///
+/// A run from before a restore continues instead, and its job is canceled if the run ends without a result.
 pub(crate) fn dismiss(state: &mut State, events: &mut Events, id: JobId) -> Result<JobId, Refusal> {
-    if state.jobs.contains_key(&id) {
-        return Err(Refusal::NotFinished(id));
+    if let Some(job) = state.jobs.get(&id) {
+        if !state.has_run_from_before_restore(job) {
+            return Err(Refusal::NotFinished(id));
+        }
+        state.change(id, |job| job.extra_mut().is_dismissed = true);
+        return Ok(id);
     }
     check_unhandled(state, id)?;
     let first = state.failures.remove(id).map_or(id, |failed| failed.first);

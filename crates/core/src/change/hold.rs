@@ -52,14 +52,9 @@ fn may_have_run(state: &State, restore: &Maintenance) -> BTreeSet<JobId> {
     held
 }
 
-/// Holds a job that was running at a restore, and has lost its worker since. It may have finished in the lost time.
+/// Holds a job whose run from before the restore has ended without a result. It may have finished in the lost time.
 pub(crate) fn hold_lost_run(state: &mut State, id: JobId) {
-    let (Some(restore), Some(job)) = (state.settled_restore(), state.job(id)) else { return };
-    let began_before =
-        job.extra().attempts.last().is_some_and(|it| it.started_at <= restore.started_at);
-    if began_before && job.step().is_none() && state.is_lost_in(restore, job) {
-        state.set_hold(id, Some(RESTORE));
-    }
+    state.set_hold(id, Some(RESTORE));
 }
 
 /// Returns the steps whose actions have left the teams of the maintenance that holds them.

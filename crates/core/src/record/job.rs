@@ -86,7 +86,7 @@ pub struct JobExtra {
     pub retried_by: Option<JobId>,
     /// `None` after a success.
     pub last_error: Option<Arc<LastError>>,
-    /// Whether a user has given up on its failed work.
+    /// Whether a user has given up on its failed work, or on repeating its run from before a restore.
     pub is_dismissed: bool,
     /// Whether it was given another time while it waited.
     pub is_moved: bool,

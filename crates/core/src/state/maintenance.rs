@@ -153,6 +153,17 @@ impl State {
         is_held.then_some(restore)
     }
 
+    /// Checks whether a job still has a run from before the restore in progress, which holds the job if that run is lost.
+    /// A step is held with its workflow run instead.
+    pub fn has_run_from_before_restore(&self, job: &Job) -> bool {
+        let (Some(restore), Some(run)) = (self.settled_restore(), job.running_attempt()) else {
+            return false;
+        };
+        // In a series, the start of an attempt moves to the end of the previous job.
+        let since = if job.extra().series.is_some() { job.claimable_at() } else { run.started_at };
+        since <= restore.started_at && job.step().is_none() && self.is_lost_in(restore, job)
+    }
+
     /// Checks whether a job belongs to the backup, to a tick in the lost time, or to an earlier backfill.
     pub(crate) fn is_lost_in(&self, restore: &Maintenance, job: &Job) -> bool {
         let is_of_old_backfill = |job: &Job| {

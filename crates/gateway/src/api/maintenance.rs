@@ -5,9 +5,10 @@
 
 use std::collections::BTreeSet;
 
-use stint_core::limits::{MAINTENANCE_DURATION_MAX, SELECTOR_NAMES_MAX};
+use stint_core::limits::{BULK_MAX, MAINTENANCE_DURATION_MAX, SELECTOR_NAMES_MAX};
 use stint_core::{
-    ActionName, ActionSelector, Command, Maintenance, MaintenanceId, NewMaintenance, State,
+    ActionName, ActionSelector, Bulk, Command, JobId, Maintenance, MaintenanceId, NewMaintenance,
+    State,
 };
 use stint_proto::v0;
 use uuid::Uuid;
@@ -87,13 +88,20 @@ impl Api {
             return Err(ApiError::field("dismiss", "the id `restore` with it", quoted(text)));
         }
         if dismisses {
-            self.cancel_held(caller).await?;
+            self.dismiss_restore(caller).await?;
         }
         self.execute(caller, Command::EndMaintenance { id }).await
     }
 
     /// Cancels the jobs that a restore holds. The steps that their runs then release, such as cleanups, are held too.
-    async fn cancel_held(&self, caller: &Caller) -> Result<(), ApiError> {
+    ///
+    /// The surviving runs come first, because one that is lost meanwhile becomes a held job.
+    async fn dismiss_restore(&self, caller: &Caller) -> Result<(), ApiError> {
+        let surviving: Vec<_> = self.replica.scan_state(|state| {
+            let all = state.jobs().filter(|job| state.has_run_from_before_restore(job));
+            all.map(|job| job.id).collect()
+        });
+        self.propose_for_all(caller, &surviving, Bulk::Dismiss).await?;
         let mut canceled = BTreeSet::new();
         loop {
             let held: Vec<_> = self.replica.scan_state(|state| {
@@ -103,11 +111,21 @@ impl Api {
             if held.is_empty() {
                 return Ok(());
             }
-            for ids in held.chunks(stint_core::limits::BULK_MAX) {
-                let cancel = stint_core::Bulk::Cancel(ids.to_vec());
-                self.propose_bulk(caller, cancel, &mut v0::BulkJobsResponse::default()).await?;
-            }
+            self.propose_for_all(caller, &held, Bulk::Cancel).await?;
         }
+    }
+
+    async fn propose_for_all(
+        &self,
+        caller: &Caller,
+        jobs: &[JobId],
+        bulk: fn(Vec<JobId>) -> Bulk,
+    ) -> Result<(), ApiError> {
+        for ids in jobs.chunks(BULK_MAX) {
+            self.propose_bulk(caller, bulk(ids.to_vec()), &mut v0::BulkJobsResponse::default())
+                .await?;
+        }
+        Ok(())
     }
 
     /// Refuses a name that adds none of the `selected` actions. After a typo, work would run that seems to be held.

@@ -3,12 +3,15 @@
 use std::sync::Arc;
 
 use stint_core::{
-    ActionOffer, Command, DISCONNECT_TIMEOUT_MAX, DISCONNECT_TIMEOUT_PINNED, Disconnect, Epoch,
-    JobId, Level, NewMaintenance, Previous, Refusal, Registration, Span, Status, limits,
+    ActionOffer, Bulk, Command, DISCONNECT_TIMEOUT_MAX, DISCONNECT_TIMEOUT_PINNED, Disconnect,
+    Epoch, JobId, Level, NewMaintenance, Previous, Refusal, Registration, Rule, Span, Status,
+    limits,
 };
 
 use super::cluster::{ACTION, Cluster, job, worker};
 use super::fleet::placed;
+use super::rules::put;
+use super::series;
 
 const HOUR: Option<Span> = Some(DISCONNECT_TIMEOUT_PINNED);
 
@@ -22,7 +25,8 @@ impl Cluster {
 
     fn restarting(&self, timeout: Option<Span>, previous: Previous) -> Command {
         let mut new = Registration { previous, ..self.registration_of(1, "host=a", 1) };
-        Arc::make_mut(new.profile.as_mut().expect("it exists")).keeps_runs = true;
+        let profile = Arc::make_mut(new.profile.as_mut().expect("it exists"));
+        (profile.keeps_runs, profile.level) = (true, Level::NEWEST);
         let mut offer = ActionOffer::default();
         offer.traits.disconnect_timeout = timeout;
         new.actions = [(ACTION.into(), offer)].into();
@@ -39,6 +43,12 @@ impl Cluster {
         self.submit(placed(number, selector, None));
         assert_eq!(self.claim_for(1, 1), [job(number)]);
         job(number)
+    }
+
+    fn repair(&mut self) {
+        self.ok(Command::ResetAfterRecovery);
+        self.ok(Command::StartMaintenance(Box::new(NewMaintenance::after_restore("repair"))));
+        self.now_ms += 1_000;
     }
 
     fn timeout_of(&self, id: JobId) -> Option<Span> {
@@ -153,13 +163,39 @@ fn a_run_that_is_lost_after_a_repair_is_held() {
     let mut cluster = Cluster::with_timeout(HOUR);
     cluster.ok(Command::RaiseLevel { to: Level::NEWEST });
     let (id, epoch) = (cluster.start_where(1, ""), cluster.epoch(1));
-    cluster.ok(Command::ResetAfterRecovery);
-    cluster.ok(Command::StartMaintenance(Box::new(NewMaintenance::after_restore("repair"))));
-    cluster.now_ms += 1_000;
+    cluster.repair();
     cluster.restart(HOUR, Previous { epoch, ..Previous::default() });
     assert_eq!(cluster.claim_for(1, 1), []);
     cluster.ok(Command::EndMaintenance { id: NewMaintenance::RESTORE });
     assert_eq!(cluster.claim_for(1, 1), [id]);
+}
+
+#[test]
+fn a_repair_holds_all_of_a_lost_series() {
+    let mut cluster = Cluster::with_timeout(HOUR);
+    cluster.rule([put(Rule::Limits(ACTION.into(), series::limits(1)))]);
+    for number in 1..=9 {
+        cluster.submit(placed(number, "", None));
+    }
+    cluster.claim_for(1, 1);
+    let epoch = cluster.epoch(1);
+    assert_eq!(cluster.state.worker(worker(1)).unwrap().runs.len(), 3);
+    cluster.repair();
+    cluster.restart(HOUR, Previous { epoch, ..Previous::default() });
+    assert_eq!(cluster.claim_for(1, 1), []);
+}
+
+#[test]
+fn a_dismissed_run_is_canceled_when_it_is_lost() {
+    let mut cluster = Cluster::with_timeout(HOUR);
+    let (id, epoch) = (cluster.start_where(1, ""), cluster.epoch(1));
+    cluster.repair();
+    cluster.ok(Command::Bulk(Box::new(Bulk::Dismiss(vec![id]))));
+    cluster.ok(Command::EndMaintenance { id: NewMaintenance::RESTORE });
+    cluster.check();
+    assert_eq!(cluster.live(id).status, Status::Running);
+    cluster.restart(HOUR, Previous { epoch, ..Previous::default() });
+    assert_eq!(cluster.state.job(id), None);
 }
 
 #[test]

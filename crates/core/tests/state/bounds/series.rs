@@ -12,7 +12,7 @@ use super::rules::{nonzero, put};
 
 const UNSTARTED: Exit = Exit { cause: ExitCause::Unstarted, code: 0, signal: None };
 
-fn limits(max_running: u64) -> ActionLimits {
+pub(super) fn limits(max_running: u64) -> ActionLimits {
     let own = Limit { max_running: Some(nonzero(max_running)), rate: None };
     ActionLimits { own, prefetch: Some(nonzero(3)), ..ActionLimits::default() }
 }
