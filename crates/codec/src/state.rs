@@ -162,6 +162,7 @@ impl Restored {
         extend(&mut parts.loans, chunk.loans)?;
         extend(&mut parts.reservations, chunk.reservations)?;
         extend(&mut parts.member_roles, chunk.member_roles)?;
+        extend(&mut parts.former_hosts, chunk.former_hosts)?;
         extend(&mut parts.identities, chunk.identities)?;
         extend(&mut parts.secrets, chunk.secrets)?;
         extend(&mut parts.paused, chunk.paused)?;
@@ -289,6 +290,7 @@ pub fn encode_chunks(parts: Parts) -> impl Iterator<Item = Vec<u8>> + Send {
         section(parts.loans, |chunk| &mut chunk.loans),
         section(parts.reservations, |chunk| &mut chunk.reservations),
         section(parts.member_roles, |chunk| &mut chunk.member_roles),
+        section(parts.former_hosts, |chunk| &mut chunk.former_hosts),
     ];
     let chunks = std::iter::from_fn(move || {
         let mut encoded = encode_jobs(&mut jobs);

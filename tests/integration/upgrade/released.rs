@@ -152,11 +152,7 @@ fn get(cluster: &Cluster, route: &str) -> Value {
 pub(super) fn assert_superset(old: &Value, new: &Value, json_path: &str) {
     match (old, new) {
         (Value::Object(old), Value::Object(new)) => {
-            // The worker of a lost replica is forgotten, and only an attempt records its host.
-            let has_run = old.get("attempts").is_some_and(|it| it.get(0).is_some());
-            let is_forgotten =
-                |key: &str| key == "pinnedWorkerHost" && !has_run && !new.contains_key(key);
-            for (key, old) in old.iter().filter(|(key, _)| !is_forgotten(key)) {
+            for (key, old) in old {
                 let new = new.get(key).unwrap_or_else(|| panic!("{json_path}.{key} is missing"));
                 assert_superset(old, new, &format!("{json_path}.{key}"));
             }

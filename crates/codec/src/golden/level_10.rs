@@ -27,7 +27,8 @@ fn member_roles_match_the_golden_file() {
     ];
     let commands = changes.map(|(name, change)| (name, Command::Members(Box::new(change))));
     let roles = [(replica, role), (voter, MemberRole::Voter), (leaving, MemberRole::Leaving)];
-    let parts = Parts { member_roles: roles.into(), level, ..Parts::default() };
+    let former_hosts = vec![(leaving, "a".to_owned())];
+    let parts = Parts { member_roles: roles.into(), former_hosts, level, ..Parts::default() };
     let encoded = of_level(level, commands.into(), &parts);
     assert_golden(include_str!("../../tests/golden/roles.hex"), &encoded);
 }

@@ -12,6 +12,7 @@ record! {
         taken_by: (taken_by, disk, newest_level, taken_at_ms),
     }
     (WorkerId, MemberRole) => MemberRole (replica, role)
+    (WorkerId, String) => FormerHost (worker, host)
 }
 
 numbered! {

@@ -5,7 +5,7 @@ use crate::record::bounds::at_most;
 use crate::record::{
     Answer, Events, Feature, Invitation, Joiner, Level, MemberRole, MembersChange, MembersRefusal,
     Refusal, RemoteWorkerRefusal, Reply, SharedSecretKind, SharedSecretLines, Timestamp, TokenHash,
-    WorkerId, WorkerStatus, limits,
+    WorkerId, limits,
 };
 use crate::state::State;
 
@@ -34,10 +34,7 @@ pub(crate) fn apply(state: &mut State, events: &mut Events, change: MembersChang
             state.members.roles.insert(replica, role);
         }
         MembersChange::Forget { replica } => {
-            let is_gone = state.workers.get(&replica).is_some_and(|it| {
-                it.remote.is_none() && it.status != WorkerStatus::Running && it.runs.is_empty()
-            });
-            if is_gone {
+            if state.workers.get(&replica).is_some_and(|it| it.remote.is_none() && it.is_gone()) {
                 remote_workers::forget(state, events, replica);
             }
         }

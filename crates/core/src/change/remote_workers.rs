@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use crate::change::consequence;
 use crate::record::{
-    Answer, ConsequenceKind, Event, Events, Labels, OldRule, Refusal, RemoteIdentity,
+    Answer, ConsequenceKind, Event, Events, Feature, Labels, OldRule, Refusal, RemoteIdentity,
     RemoteWorkerRefusal, RemoteWorkersChange, RemovedWorker, Reply, Timestamp, TokenHash, Worker,
-    WorkerId, WorkerInvitation, WorkerStatus, check_labels, limits,
+    WorkerId, WorkerInvitation, check_labels, limits,
 };
 use crate::state::State;
 
@@ -114,9 +114,8 @@ fn readmit(state: &mut State, cluster: [u8; 16]) {
 
 /// Forgets a revoked remote worker, or the worker of a removed replica, once it has stopped and has no runs.
 pub(crate) fn forget_if_revoked(state: &mut State, events: &mut Events, id: WorkerId) {
-    let over = state.workers.get(&id).filter(|worker| worker.status != WorkerStatus::Running);
-    let over = over.filter(|worker| worker.runs.is_empty());
-    if over.is_some_and(|worker| worker.is_revoked() || state.is_removed(id)) {
+    let gone = state.workers.get(&id).filter(|worker| worker.is_gone());
+    if gone.is_some_and(|worker| worker.is_revoked() || state.is_removed(id)) {
         forget(state, events, id);
     }
 }
@@ -151,6 +150,13 @@ pub(crate) fn forget_absent(state: &mut State, events: &mut Events) {
 /// at their release.
 pub(crate) fn forget(state: &mut State, events: &mut Events, id: WorkerId) {
     let Some(worker) = state.take_worker(id) else { return };
+    // A pool's turnover must not displace the names of lasting hosts.
+    if let Some(host) = worker.host()
+        && worker.remote.as_ref().is_none_or(|it| !it.is_ephemeral)
+        && state.level.supports(Feature::Takeovers)
+    {
+        state.remote_workers.keep_host(id, host);
+    }
     for job in state.index.pinned_to(id).collect::<Vec<_>>() {
         if state.jobs.get(&job).is_some_and(|job| job.is_claimable())
             && !state.unpin_failure_step(events, job)

@@ -376,6 +376,9 @@ pub const WORKER_INVITATION_MAX: Span = Span::from_ms(366 * 24 * 60 * 60 * 1_000
 /// The number of revoked or forgotten remote workers to remember. All workers may be removed at once.
 pub const REMOVED_WORKERS_MAX: usize = WORKERS_MAX;
 
+/// The number of forgotten workers whose host names are kept for the jobs in history. The list is searched linearly.
+pub const FORMER_HOSTS_MAX: usize = 1_024;
+
 /// The most per-worker records that an `everywhere` cron keeps for its last tick. Records of skips are
 /// dropped last.
 pub const TICK_WORKERS_KEPT: usize = 256;

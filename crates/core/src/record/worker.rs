@@ -205,6 +205,11 @@ impl Worker {
         self.status == WorkerStatus::Running && self.is_confirmed && !self.is_revoked()
     }
 
+    /// Checks whether it has stopped or died, and has no runs.
+    pub fn is_gone(&self) -> bool {
+        self.status != WorkerStatus::Running && self.runs.is_empty()
+    }
+
     /// Checks whether it can run more than `runs` jobs at once.
     pub(crate) fn has_free_space(&self, runs: usize) -> bool {
         let runs = u32::try_from(runs).unwrap_or(u32::MAX);

@@ -98,6 +98,8 @@ pub struct Parts {
     pub worker_invitations: Vec<WorkerInvitation>,
     /// The revoked and forgotten remote workers, oldest first.
     pub removed_workers: Vec<RemovedWorker>,
+    /// The host names of forgotten workers, oldest first.
+    pub former_hosts: Vec<(WorkerId, String)>,
     /// The actions whose jobs may be reserved for a preferred worker, and until when.
     pub reserved: BTreeMap<ActionName, Timestamp>,
     /// The worker that last claimed a job of each action.
@@ -201,6 +203,7 @@ impl State {
             removed: self.members.removed.iter().copied().collect(),
             worker_invitations: self.remote_workers.invitations.values().cloned().collect(),
             removed_workers: self.remote_workers.removed.iter().copied().collect(),
+            former_hosts: self.remote_workers.former_hosts.iter().cloned().collect(),
             reserved: self.preferences.reserved.clone(),
             last_workers: self.preferences.last_workers.clone(),
             short_actions: self.short_actions.iter().cloned().collect(),
@@ -231,6 +234,7 @@ impl State {
             remote_workers: RemoteWorkers::from_parts(
                 parts.worker_invitations,
                 parts.removed_workers,
+                parts.former_hosts,
             ),
             workers: parts.workers.into_iter().map(|worker| (worker.id, worker)).collect(),
             recent: Recent::from_parts(parts.recently_ended_floor, parts.recently_ended),

@@ -1,4 +1,4 @@
-//! Stores the invitations for remote workers, and the ids of removed ones.
+//! Stores the invitations for remote workers, the ids of removed ones, and the host names of all forgotten workers.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -13,15 +13,26 @@ pub(crate) struct RemoteWorkers {
     pub(crate) invitations: BTreeMap<[u8; 32], WorkerInvitation>,
     /// The revoked and forgotten workers, oldest first.
     pub(crate) removed: VecDeque<RemovedWorker>,
+    /// The host names of forgotten workers, including those of replicas, oldest first.
+    pub(crate) former_hosts: VecDeque<(WorkerId, String)>,
 }
 
 impl RemoteWorkers {
     pub(crate) fn from_parts(
         invitations: Vec<WorkerInvitation>,
         removed: Vec<RemovedWorker>,
+        former_hosts: Vec<(WorkerId, String)>,
     ) -> Self {
         let invitations = invitations.into_iter().map(|one| (one.hash.0, one)).collect();
-        Self { invitations, removed: removed.into() }
+        Self { invitations, removed: removed.into(), former_hosts: former_hosts.into() }
+    }
+
+    pub(crate) fn keep_host(&mut self, id: WorkerId, host: &str) {
+        self.former_hosts.retain(|(other, _)| *other != id);
+        if self.former_hosts.len() >= limits::FORMER_HOSTS_MAX {
+            self.former_hosts.pop_front();
+        }
+        self.former_hosts.push_back((id, host.to_owned()));
     }
 
     pub(crate) fn was_revoked(&self, id: WorkerId) -> bool {
@@ -77,6 +88,15 @@ impl State {
         })
     }
 
+    /// Returns the host name of a current or forgotten worker.
+    pub fn host_of_worker(&self, id: WorkerId) -> Option<&str> {
+        if let Some(worker) = self.workers.get(&id) {
+            return worker.host();
+        }
+        let former = self.remote_workers.former_hosts.iter().find(|(other, _)| *other == id);
+        former.map(|(_, host)| host.as_str())
+    }
+
     /// Returns all stored worker invitations, including expired and used ones.
     pub fn worker_invitations(&self) -> impl Iterator<Item = &WorkerInvitation> {
         self.remote_workers.invitations.values()
@@ -115,12 +135,13 @@ impl State {
 
     /// Checks that the roster matches the workers, and that the remote worker records are valid.
     pub(crate) fn remote_workers_are_valid(&self) -> bool {
-        let RemoteWorkers { invitations, removed } = &self.remote_workers;
+        let RemoteWorkers { invitations, removed, former_hosts } = &self.remote_workers;
         self.roster_is_valid()
             && self.workers.len() <= limits::WORKERS_MAX
             && invitations.len() <= limits::WORKER_INVITATIONS_MAX
             && invitations.values().all(|one| one.used <= one.uses)
             && removed.len() <= limits::REMOVED_WORKERS_MAX
+            && former_hosts.len() <= limits::FORMER_HOSTS_MAX
             && removed.iter().all(|one| !self.workers.contains_key(&one.id))
             && self
                 .workers()

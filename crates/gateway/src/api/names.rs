@@ -10,7 +10,7 @@ use crate::parse::{self, quoted};
 /// created later does not share the prefix.
 const SHORT_ID_CHARS: [usize; 5] = [13, 18, 23, 28, 32];
 
-/// The current host names that a job does not record: of the worker that it is pinned to, and for the attempts of
+/// The host names that a job does not record: of the worker that it is pinned to, and for the attempts of
 /// releases that stored none.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Hosts(Vec<(WorkerId, String)>);
@@ -22,7 +22,7 @@ impl Hosts {
             unnamed.map(|attempt| attempt.worker).chain(job.policy.pinned_to()).collect();
         ids.sort_unstable();
         ids.dedup();
-        let named = |id| Some((id, state.worker(id)?.host()?.to_owned()));
+        let named = |id| Some((id, state.host_of_worker(id)?.to_owned()));
         Self(ids.into_iter().filter_map(named).collect())
     }
 

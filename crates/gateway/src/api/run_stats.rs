@@ -142,7 +142,7 @@ impl Api {
             let used =
                 jobs.iter().flat_map(|job| &job.extra().attempts).map(|attempt| attempt.worker);
             let used = used.collect::<BTreeSet<_>>().into_iter();
-            used.filter_map(|id| Some((id, state.worker(id)?.host()?.to_owned()))).collect()
+            used.filter_map(|id| Some((id, state.host_of_worker(id)?.to_owned()))).collect()
         });
         Ok(Timeline { jobs, hosts, since, next, now })
     }

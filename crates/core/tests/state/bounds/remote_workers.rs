@@ -213,3 +213,18 @@ fn turnover_does_not_undo_a_revocation() {
     assert_eq!(cluster.state.workers().len(), 1);
     assert_eq!(cluster.apply(enroll_ephemeral(1)).reply, Err(Revoked(worker(1)).into()));
 }
+
+#[test]
+fn the_latest_host_names_outlive_their_workers() {
+    let mut cluster = Cluster::fleet(&[]);
+    for remote in 1..=number(limits::FORMER_HOSTS_MAX) + 1 {
+        cluster.ok(admit(OPEN, remote, 0));
+        cluster.boot(remote, &format!("host=h{remote}"));
+        cluster.ok(Command::Leave { worker: worker(remote), epoch: cluster.epoch(remote) });
+        cluster.ok(revoke(remote));
+    }
+    cluster.ok(Command::ResetAfterRecovery);
+    cluster.check();
+    assert_eq!(cluster.state.workers().len(), 0);
+    assert_eq!([1, 2].map(|id| cluster.state.host_of_worker(worker(id))), [None, Some("h2")]);
+}
