@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use stint_core::{
     BackfillChange, Bulk, Command, CronKey, Declare, DeclaredChange, Disconnect, JobId,
     MembersChange, NewJob, Refusal, RemoteWorkersChange, ScheduledTime, SecretId, SecretsChange,
-    Start, Timestamp, TokenId,
+    Start, Timestamp, TokenId, WorkerId,
 };
 
 /// The client that requested a change.
@@ -29,6 +29,11 @@ pub struct Origin {
 impl Origin {
     /// The user of a request whose token was refused. It cannot collide, because user names have no colon.
     pub const REFUSED_USER: &str = "token:refused";
+
+    /// Returns the origin of a change that a replica makes by itself, because of the setting or command `cause`.
+    pub fn of_replica(id: WorkerId, cause: &str) -> Self {
+        Self { remote: format!("replica {id}"), request_id: cause.to_owned(), ..Self::default() }
+    }
 
     /// Returns whether the request's token was refused.
     pub fn is_refused(&self) -> bool {

@@ -56,8 +56,8 @@ pub(crate) struct Peers {
     clients: Mutex<BTreeMap<(u64, String, Lane), Client>>,
     ping_timeout: Duration,
     pub(crate) routes: Arc<Routes>,
-    /// The standbys that this process has seen listed, which decide only about members that have no recorded role.
-    pub(crate) listed_standbys: Mutex<std::collections::BTreeSet<String>>,
+    /// The learners that enough hosts list as voters, or `None` if this replica has never had a list of peers.
+    pub(crate) listed_voters: Mutex<Option<Vec<u64>>>,
     pub(crate) failures: FailureLog,
     pub(crate) notices: Arc<Notices>,
     /// Outgoing snapshot transfers, including interrupted ones.
@@ -82,7 +82,7 @@ impl Peers {
             clients: Mutex::default(),
             ping_timeout: PING_INTERVAL,
             routes: Arc::default(),
-            listed_standbys: Mutex::default(),
+            listed_voters: Mutex::default(),
             failures: FailureLog::default(),
             notices: Arc::default(),
             outgoing: Arc::new(Outgoing::new(snapshot_bytes_per_second)),

@@ -262,10 +262,7 @@ impl Replica {
         origin: &'a Origin,
         replica: WorkerId,
     ) -> BoxFuture<'a, Result<(), Error>> {
-        Box::pin(async move {
-            members::secret_keys::hand_over(self.requests(), replica.get()).await;
-            self.0.group.remove(origin, replica).await
-        })
+        Box::pin(self.0.group.remove(origin, replica))
     }
 
     /// Admits replicas and records their roles according to `list`, for as long as the future is polled.

@@ -152,16 +152,21 @@ impl ListedMember<'_> {
         let role = self.role_at(&applicant.peer_address, &nodes, &survey)?;
         if let Some(previous) = check(&applicant, &nodes, &survey)? {
             tracing::warn!(%previous, address = applicant.peer_address, "replacing a replica that has lost its data");
-            secret_keys::hand_over(&self.group.requests, previous.get()).await;
             let origin = self.group.origin_of_lists();
             Box::pin(self.group.remove(&origin, previous))
                 .await
                 .map_err(|error| error.to_string())?;
         }
         // The join itself records a voter.
-        if role == MemberRole::Standby {
-            Box::pin(self.group.assign(id, role)).await.map_err(|error| error.to_string())?;
-        }
+        let record_standby = async || {
+            if role == MemberRole::Standby
+                && node.applied.read().state.member_role(id) != Some(role)
+            {
+                Box::pin(self.group.assign(id, role)).await.map_err(|error| error.to_string())?;
+            }
+            Ok::<_, String>(())
+        };
+        record_standby().await?;
         let request = pb::JoinRequest {
             cluster: self.group.configured_cluster.to_vec(),
             secret: self.invite().await?,
@@ -174,7 +179,8 @@ impl ListedMember<'_> {
             version,
         };
         match join::accept(self.group, request).await {
-            Joined::Joined(_) => Ok(()),
+            // The cluster may have begun to record roles only now.
+            Joined::Joined(_) => record_standby().await,
             Joined::Refused(reason) | Joined::Unavailable(reason) => Err(reason),
         }
     }
@@ -190,7 +196,7 @@ impl ListedMember<'_> {
         if is_majority(nodes, survey, |status| status.peers.contains(address)) {
             return Ok(MemberRole::Voter);
         }
-        // Without a recorded role, any voter that becomes the leader would promote a standby that it does not list.
+        // A voter that is not upgraded yet would promote a standby that it does not list, if it became the leader.
         if is_majority(nodes, survey, lists_standby)
             && (self.group.records_roles() || answers(survey).all(|(_, it)| lists_standby(it)))
         {

@@ -167,9 +167,13 @@ impl FormationRecord {
             recovery_key,
         };
         let info = new.create()?;
-        let keeps_authority = has_tls && new.save_authority(info.as_ref(), None)?;
+        let unlocked = info.as_ref().zip(recovery_key).map(|(info, key)| info.authority(key));
+        let previous = unlocked.transpose()?.flatten();
+        if has_tls {
+            new.save_authority(previous.as_ref())?;
+        }
         if let Some(info) = info {
-            if !keeps_authority {
+            if previous.is_none() {
                 tracing::warn!("the certificate authority is new, so users must log in again");
             }
             if recovery_key.is_none() && !info.secrets.is_empty() {

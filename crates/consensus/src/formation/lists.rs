@@ -34,7 +34,6 @@ pub(crate) fn run(
     let peers = &group.node().peers;
     let (sender, callers) = mpsc::channel(CALLERS_MAX);
     *peers.formation.lock() = Some(sender);
-    *peers.listed_standbys.lock() = list.standbys();
     let transport = Transport { list, network: peers.network.clone() };
     let member = ListedMember { group, transport, initial_members, strangers: Callers::default() };
     Box::pin(async move {
@@ -49,7 +48,6 @@ async fn compare(member: &ListedMember<'_>) -> Infallible {
     let (mut has_warnings, mut was_superseded, mut surveyed_at) = (false, false, Instant::now());
     loop {
         sleep(COMPARE_INTERVAL).await;
-        update_standbys(&mut node.peers.listed_standbys.lock(), list);
         let nodes = node.nodes();
         let addresses = nodes.values().map(|(it, _)| it.peer_address.clone()).collect();
         let is_settled = list.with_standbys() == addresses && changes(member, &nodes).is_empty();
@@ -76,6 +74,7 @@ async fn compare(member: &ListedMember<'_>) -> Infallible {
         for (address, status) in answers(&survey) {
             node.peers.routes.hint(status.replica, address);
         }
+        *node.peers.listed_voters.lock() = Some(listed_voters(&nodes, &survey));
         let (rivals, mut warnings) = member.strangers.warnings(member.summary(), &survey);
         node.notices.lock().insert_as("another cluster", WarningKind::RivalCluster, rivals.clone());
         warnings.extend(missing_members(list, member.lineage(), &nodes, &survey));
@@ -85,11 +84,15 @@ async fn compare(member: &ListedMember<'_>) -> Infallible {
     }
 }
 
-/// Keeps a standby until it is listed as a peer, so that a file that only omits it does not promote it.
-fn update_standbys(known: &mut BTreeSet<String>, list: &PeerList) {
-    let peers = list.addresses();
-    known.retain(|address| !peers.contains(address));
-    known.extend(list.standbys());
+/// Returns the learners that may be promoted without a recorded role.
+fn listed_voters(nodes: &Nodes, survey: &Survey) -> Vec<u64> {
+    let learners = nodes.iter().filter(|(_, (_, is_voter))| !is_voter);
+    let agreed = learners.filter_map(|(id, (member, _))| {
+        let (replica, address) = (WorkerId::new(*id)?, &member.peer_address);
+        let change = Change { replica, address, recorded: None, listed: MemberRole::Voter };
+        check_change(&change, nodes, survey).is_ok().then_some(*id)
+    });
+    agreed.collect()
 }
 
 /// A member to which this host's lists give another role than it has, or that is still to leave.
@@ -114,13 +117,12 @@ fn changes<'a>(member: &ListedMember<'_>, nodes: &'a Nodes) -> Vec<Change<'a>> {
             MemberRole::Leaving
         };
         let recorded = member.group.node().applied.read().state.member_role(replica);
-        let differs = records_roles && listed != recorded.unwrap_or(MemberRole::Voter);
-        (differs || listed == MemberRole::Leaving).then_some(Change {
-            replica,
-            address,
-            recorded,
-            listed,
-        })
+        let is_pending = match listed {
+            MemberRole::Voter => recorded.map_or(!is_voter, |it| it != listed),
+            MemberRole::Standby => records_roles && recorded != Some(listed),
+            MemberRole::Leaving => true,
+        };
+        is_pending.then_some(Change { replica, address, recorded, listed })
     });
     all.collect()
 }
@@ -135,7 +137,11 @@ async fn record_roles(member: &ListedMember<'_>, nodes: &Nodes, survey: &Survey)
     let proposes = alike.map(|it| it.replica).min() == Some(member.group.node().id.get());
     for change in changes(member, nodes) {
         let Change { replica, address, recorded, listed } = change;
-        let mut outcome = check_change(&change, &peers, nodes, survey);
+        let mut outcome = match listed {
+            MemberRole::Leaving => check_agreement(&peers, nodes, survey),
+            MemberRole::Voter | MemberRole::Standby => Ok(()),
+        };
+        outcome = outcome.and_then(|()| check_change(&change, nodes, survey));
         if outcome.is_ok() && proposes && recorded != Some(listed) {
             outcome =
                 Box::pin(member.group.assign(replica, listed)).await.map_err(|it| it.to_string());
@@ -161,12 +167,7 @@ async fn record_roles(member: &ListedMember<'_>, nodes: &Nodes, survey: &Survey)
 }
 
 /// Checks that enough hosts list a change.
-fn check_change(
-    change: &Change<'_>,
-    peers: &BTreeSet<String>,
-    nodes: &Nodes,
-    survey: &Survey,
-) -> Result<(), String> {
+fn check_change(change: &Change<'_>, nodes: &Nodes, survey: &Survey) -> Result<(), String> {
     let Change { replica, address, recorded, listed } = *change;
     let is_voter = nodes.get(&replica.get()).is_some_and(|(_, is_voter)| *is_voter);
     let agrees = |status: &Status| match listed {
@@ -176,9 +177,6 @@ fn check_change(
             !status.peers.contains(address) && (is_voter || !status.standbys.contains(address))
         }
     };
-    if listed == MemberRole::Leaving {
-        check_agreement(peers, nodes, survey)?;
-    }
     if !is_majority(nodes, survey, agrees) {
         return Err(
             "a majority of the voters must have the same cluster.peers and cluster.standbys"

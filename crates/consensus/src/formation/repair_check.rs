@@ -6,7 +6,6 @@
 use std::sync::Arc;
 
 use futures_util::future::{LocalBoxFuture, join, join_all};
-use stint_proto::peer::v1 as pb;
 use stint_tls::Network;
 
 use super::messages::{Request, Survey};
@@ -14,8 +13,8 @@ use super::rivals;
 use super::transport::{PeerList, Transport};
 use crate::error::Error;
 use crate::limits::SNAPSHOT_BYTES_PER_SECOND;
-use crate::limits::formation::STATUS_TIMEOUT;
-use crate::peers::{Lane, Peers};
+use crate::members::poll::poll_while_stopped;
+use crate::peers::Peers;
 use crate::raft_types::log_id_of;
 use crate::recovery::repair::SurvivorInfo;
 use crate::recovery::restore::invalid;
@@ -41,8 +40,9 @@ pub fn check_needs_repair(
         let others: Vec<_> = survivor.members.iter().filter(|(id, ..)| *id != own).collect();
         let peers =
             Peers::new(contacts.peer_tls, contacts.network.clone(), SNAPSHOT_BYTES_PER_SECOND);
-        let polls =
-            others.iter().map(|(id, member, _)| poll(&peers, survivor, *id, &member.peer_address));
+        let polls = others.iter().map(|(id, member, _)| {
+            poll_while_stopped(&peers, survivor.lineage, own, *id, &member.peer_address)
+        });
         let surveying = async {
             let Some(list) = contacts.list else { return Survey::new() };
             let mut addresses = list.with_standbys();
@@ -84,18 +84,6 @@ pub fn check_needs_repair(
         }
         Ok(())
     })
-}
-
-async fn poll(
-    peers: &Peers,
-    survivor: &SurvivorInfo,
-    target: u64,
-    address: &str,
-) -> Option<pb::ClockResponse> {
-    let mut client = peers.client_at(target, address, Lane::Control).ok()?;
-    let (cluster, sender) = (survivor.lineage.to_vec(), survivor.identity.replica);
-    let request = pb::ClockRequest { cluster, target, sender, ..pb::ClockRequest::default() };
-    Some(tokio::time::timeout(STATUS_TIMEOUT, client.clock(request)).await.ok()?.ok()?.into_inner())
 }
 
 fn still_works(evidence: &str) -> Error {

@@ -4,16 +4,13 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use stint_core::WorkerId;
-use stint_proto::peer::v1 as pb;
 
 use crate::config::InitialMembers;
 use crate::error::Error;
-use crate::limits::{
-    ADMISSION_ATTEMPTS_PER_LOG, ADMISSION_RETRY_DELAY, PEER_POLL_TIMEOUT, SNAPSHOT_BYTES_PER_SECOND,
-};
+use crate::limits::{ADMISSION_ATTEMPTS_PER_LOG, ADMISSION_RETRY_DELAY, SNAPSHOT_BYTES_PER_SECOND};
 use crate::members::group::Group;
 use crate::members::poll;
-use crate::peers::{Lane, Peers};
+use crate::peers::Peers;
 
 /// Checks the disk ID of a replica with an empty log with a majority of the initial members. Returns whether it
 /// passed and the cluster is new, which means that none of them knows a committed entry.
@@ -61,12 +58,8 @@ pub async fn check_can_bootstrap(
     let peers = Peers::new(peer_tls, None, SNAPSHOT_BYTES_PER_SECOND);
     let others = initial_members.iter().filter(|(other, _)| **other != id);
     let polls = others.map(async |(other, member)| {
-        let mut client = peers.client(other.get(), &member.peer_address, Lane::Control).ok()?;
-        let (cluster, target, sender) = (cluster.to_vec(), other.get(), id.get());
-        let none = pb::ClockRequest::default();
-        let mut request = tonic::Request::new(pb::ClockRequest { cluster, target, sender, ..none });
-        request.set_timeout(PEER_POLL_TIMEOUT);
-        let answer = client.clock(request).await.ok()?.into_inner();
+        let (target, address) = (other.get(), &member.peer_address);
+        let answer = poll::poll_while_stopped(&peers, cluster, id.get(), target, address).await?;
         if answer.is_removed {
             return Some(Error::Removed(id));
         }

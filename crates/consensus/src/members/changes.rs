@@ -21,9 +21,9 @@ use crate::error::Error;
 use crate::limits::{
     CHANGE_TIMEOUT, LEADER_RETRY_DELAY, MEMBER_BYTES, MEMBERSHIP_BYTES_MAX, REMOVED_GRACE,
 };
-use crate::members::authority;
 use crate::members::group::Group;
 use crate::members::poll::PeerStatus;
+use crate::members::{authority, secret_keys};
 use crate::peers::Lane;
 use crate::peers::table::Report;
 
@@ -42,6 +42,7 @@ pub(crate) enum ChangeOutcome {
 impl Group {
     /// Removes a replica on behalf of a client. The replica may be down. Its ID is never reused.
     pub(crate) async fn remove(&self, origin: &Origin, replica: WorkerId) -> Result<(), Error> {
+        secret_keys::hand_over(&self.requests, replica.get()).await;
         self.change(&WireChange::MayRemove(replica.get()), replica).await?;
         // A replica can learn of its own removal at any step, because the others commit the entries without it.
         match (self.commit_removal(origin, replica).await, self.node().failure.current_error()) {

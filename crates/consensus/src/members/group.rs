@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use stint_storage::Log;
+use stint_storage::{Log, PEERS_FILE};
 use tokio::time::Instant;
 
 use crate::blocking::blocking;
@@ -46,6 +46,9 @@ impl Group {
         addresses: Option<Addresses>,
         log: &Log,
     ) -> Result<Self, Error> {
+        // The leader may promote a learner before the lists are first compared.
+        let has_lists = requests.node.applied.store().dir().join(PEERS_FILE).exists();
+        *requests.node.peers.listed_voters.lock() = has_lists.then(Vec::new);
         Ok(Self {
             requests: Arc::new(requests),
             configured_cluster,

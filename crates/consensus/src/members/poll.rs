@@ -12,12 +12,13 @@ use crate::clock::{Offset, offset_of};
 use crate::config::Member;
 use crate::error::Error;
 use crate::limits::PEER_POLL_TIMEOUT;
+use crate::limits::formation::STATUS_TIMEOUT;
 use crate::members::disks::DiskId;
 use crate::members::group::Group;
 use crate::members::vote_floor::{PeerRecord, ProcessId};
-use crate::peers::Lane;
 use crate::peers::build::Build;
 use crate::peers::condition::Condition;
+use crate::peers::{Lane, Peers};
 
 /// A peer's response to a status poll.
 pub(crate) struct PeerStatus {
@@ -148,6 +149,20 @@ pub(crate) async fn poll_at(group: &Arc<Group>, peer: u64, address: &str) -> Opt
         is_fetching_output: answer.is_fetching_output,
         round_trip: received_at.saturating_sub(sent_at),
     })
+}
+
+/// Polls a peer on behalf of the replica `sender`, which is not running.
+pub(crate) async fn poll_while_stopped(
+    peers: &Peers,
+    cluster: [u8; 16],
+    sender: u64,
+    target: u64,
+    address: &str,
+) -> Option<pb::ClockResponse> {
+    let mut client = peers.client_at(target, address, Lane::Control).ok()?;
+    let cluster = cluster.to_vec();
+    let request = pb::ClockRequest { cluster, target, sender, ..pb::ClockRequest::default() };
+    Some(tokio::time::timeout(STATUS_TIMEOUT, client.clock(request)).await.ok()?.ok()?.into_inner())
 }
 
 /// Checks whether this replica has applied its whole log without reaching the floor. If the cluster has reached it,

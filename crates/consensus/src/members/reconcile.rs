@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use openraft::ChangeMembers;
 use stint_codec::Origin;
-use stint_core::{Command, Feature, MemberRole, MembersChange, WorkerId, WorkerStatus};
+use stint_core::{Command, Feature, MemberRole, MembersChange, WorkerId};
 use stint_failpoint::failpoint;
 use tokio::time::Instant;
 
@@ -20,7 +20,6 @@ use crate::members::changes::{even_voters_warning, stop_as_removed};
 use crate::members::draining::is_busy;
 use crate::members::group::Group;
 use crate::members::promotion::Rounds;
-use crate::members::secret_keys;
 
 /// Runs until shutdown.
 ///
@@ -39,7 +38,7 @@ pub(crate) async fn run(group: Arc<Group>) {
             () = std::future::ready(()), if is_pending => true,
             changed = progress.changed() => changed.is_ok(),
             changed = role.changed() => changed.is_ok(),
-            // A member without a recorded role follows this host's list.
+            // A member without a recorded role follows the lists.
             () = tokio::time::sleep(SURVEY_INTERVAL) => true,
         };
         if !is_open {
@@ -75,8 +74,7 @@ impl Group {
     }
 
     pub(crate) fn origin_of_lists(&self) -> Origin {
-        let remote = format!("replica {}", self.node().id);
-        Origin { remote, request_id: "cluster.peers".to_owned(), ..Origin::default() }
+        Origin::of_replica(self.node().id, "cluster.peers")
     }
 
     /// Records when this leader first saw each learner that should vote, and returns whether there are any.
@@ -140,16 +138,7 @@ impl Group {
         for replica in self.member_ids() {
             if role(replica) == Some(MemberRole::Leaving) && self.node().is_leader() {
                 is_any_leaving = true;
-                let may_claim = self
-                    .node()
-                    .applied
-                    .read()
-                    .state
-                    .worker(replica)
-                    .is_some_and(|it| it.draining.is_none());
-                if may_claim {
-                    drained.insert(replica);
-                }
+                drained.extend(self.is_undrained(replica).then_some(replica));
                 if let Err(error) = Box::pin(self.retire(replica)).await {
                     tracing::debug!(%replica, %error, "cannot remove a leaving member yet");
                 }
@@ -182,7 +171,7 @@ impl Group {
         {
             return Ok(());
         }
-        if applied.read().state.worker(replica).is_some_and(|it| it.draining.is_none()) {
+        if self.is_undrained(replica) {
             let drain = Command::Drain { worker: replica, limit: None };
             drop(self.requests.propose(drain, Some(&origin)).await?);
         }
@@ -190,7 +179,6 @@ impl Group {
             return Ok(());
         }
         tracing::warn!(%replica, "removing a member that is not in cluster.peers");
-        secret_keys::hand_over(&self.requests, replica.get()).await;
         Box::pin(self.remove(&origin, replica)).await
     }
 
@@ -202,15 +190,18 @@ impl Group {
         }
         let members = node.members().0;
         let lost = node.applied.read().state.workers().find_map(|it| {
-            let is_gone =
-                it.remote.is_none() && it.status != WorkerStatus::Running && it.runs.is_empty();
-            (is_gone && !members.contains(&it.id.get())).then_some(it.id)
+            (it.remote.is_none() && it.is_gone() && !members.contains(&it.id.get()))
+                .then_some(it.id)
         });
         if let Some(replica) = lost {
             let forget = Command::Members(Box::new(MembersChange::Forget { replica }));
             let outcome = self.requests.propose(forget, None).await;
             tracing::info!(%replica, ?outcome, "dropping the worker of a lost replica");
         }
+    }
+
+    fn is_undrained(&self, worker: WorkerId) -> bool {
+        self.node().applied.read().state.worker(worker).is_some_and(|it| it.draining.is_none())
     }
 
     fn member_ids(&self) -> impl Iterator<Item = WorkerId> + use<> {

@@ -245,14 +245,15 @@ impl Node {
     pub(crate) fn learners_as(&self, wanted: MemberRole) -> BTreeMap<u64, String> {
         let learners = self.nodes().into_iter().filter(|(_, (_, is_voter))| !is_voter);
         let learners = learners.map(|(id, (member, _))| (id, member.peer_address));
-        learners.filter(|(id, address)| self.desired_role(*id, address) == wanted).collect()
+        learners.filter(|(id, _)| self.desired_role(*id) == wanted).collect()
     }
 
-    /// A cluster that is being upgraded records no roles yet, and must not promote its standby meanwhile.
-    fn desired_role(&self, id: u64, address: &str) -> MemberRole {
+    /// Returns a learner's role. Until an upgraded cluster has recorded it, any learner in a cluster with lists may be a
+    /// standby, and this host's own list is no evidence.
+    fn desired_role(&self, id: u64) -> MemberRole {
         let recorded = WorkerId::new(id).and_then(|id| self.applied.read().state.member_role(id));
-        let is_listed = self.peers.listed_standbys.lock().contains(address);
-        recorded.unwrap_or(if is_listed { MemberRole::Standby } else { MemberRole::Voter })
+        let may_vote = self.peers.listed_voters.lock().as_ref().is_none_or(|it| it.contains(&id));
+        recorded.unwrap_or(if may_vote { MemberRole::Voter } else { MemberRole::Standby })
     }
 
     /// Returns all members, each with whether it is a voter.

@@ -43,18 +43,10 @@ impl NewCluster<'_> {
         Err(invalid(format!("{}: another process initialized it at the same time", dir.display())))
     }
 
-    /// Gives a cluster that manages its certificates an authority: `given`, or else the backup's, or else a new one.
-    /// Returns whether it continues a previous one, so that logins stay valid.
-    pub fn save_authority(
-        &self,
-        backup: Option<&BackupInfo>,
-        given: Option<&Keyring>,
-    ) -> Result<bool, Error> {
-        let unlocked = backup.zip(self.recovery_key).map(|(info, key)| info.authority(key));
-        let unlocked = unlocked.transpose()?.flatten();
-        let previous = given.or(unlocked.as_ref());
+    /// Gives a cluster that manages its certificates an authority. If it continues a `previous` one, logins stay valid.
+    pub fn save_authority(&self, previous: Option<&Keyring>) -> Result<(), Error> {
         let keyring = previous.map_or_else(Keyring::generate, Keyring::for_restored_cluster);
         let saved = Managed::save(self.dir, &keyring.map_err(Error::failed)?);
-        saved.map(|()| previous.is_some()).map_err(|error| invalid(error.to_string()))
+        saved.map_err(|error| invalid(error.to_string()))
     }
 }

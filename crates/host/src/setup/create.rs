@@ -161,7 +161,7 @@ fn prepare(config: &Config, source: Option<&BackupSource>) -> anyhow::Result<Sto
     let previous = source.and_then(|source| source.authority.as_ref());
     // Keep an existing keyring, because an earlier attempt may have printed invitations with its fingerprint.
     if is_first_attempt || previous.is_some() || !new.dir.join(KEYRING_FILE).exists() {
-        new.save_authority(None, previous)?;
+        new.save_authority(previous)?;
     }
     init::open_store(config)
 }

@@ -78,8 +78,7 @@ pub(crate) async fn activate(
 /// Commits the first token as soon as there is a leader, which turns on authentication. Never returns.
 pub(crate) async fn commit(replica: &Replica, hash: Option<TokenHash>) -> anyhow::Error {
     if let Some(hash) = hash {
-        let remote = format!("replica {}", replica.id());
-        let origin = Origin { remote, request_id: "first token".to_owned(), ..Origin::default() };
+        let origin = Origin::of_replica(replica.id(), "first token");
         while !replica.with_state(State::is_closed) {
             // The command is never refused, so only errors need handling. The loop condition checks the
             // result.

@@ -13,9 +13,6 @@ use stint_core::{Command, TokenHash, TokenId};
 
 use crate::setup::first_token::{self, RETRY_INTERVAL};
 
-/// The request ID recorded in the audit log.
-const REQUEST_ID: &str = "reset-admin";
-
 /// The name of a revocation in the audit log.
 const OPERATION: &str = "RevokeToken";
 
@@ -44,11 +41,7 @@ pub(crate) async fn commit(
     hash: Option<TokenHash>,
 ) -> anyhow::Result<Infallible> {
     let Some(hash) = hash else { return std::future::pending().await };
-    let origin = Origin {
-        remote: format!("replica {}", replica.id()),
-        request_id: REQUEST_ID.to_owned(),
-        ..Origin::default()
-    };
+    let origin = Origin::of_replica(replica.id(), "reset-admin");
     let id = TokenId::of(hash);
     loop {
         let outcome = match was_revoked(replica, id).await {

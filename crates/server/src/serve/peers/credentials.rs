@@ -73,7 +73,7 @@ impl AppliedCredentials {
             return Ok(());
         }
         replica.barrier().await?;
-        let origin = origin(replica, "cluster.admin_token_file");
+        let origin = Origin::of_replica(replica.id(), "cluster.admin_token_file");
         let refused = |refusal: Refusal| anyhow::anyhow!("cluster.admin_token_file: {refusal}");
         if let Some(token) = current() {
             ensure!(
@@ -119,7 +119,7 @@ impl AppliedCredentials {
         let is_due = has_changed || (current().is_none() && replica.is_leader());
         let is_retired = || replica.with_state(|state| state.is_retired(key.id()));
         if current() != id && is_due && !is_retired() {
-            let origin = origin(replica, "cluster.recovery_key_file");
+            let origin = Origin::of_replica(replica.id(), "cluster.recovery_key_file");
             replica.use_recovery_key(&origin, &key, false).await??;
         }
         self.recovery_key = id;
@@ -136,13 +136,5 @@ impl AppliedCredentials {
         let file = data_dir.join(FILE);
         let bytes = serde_json::to_vec(&self)?;
         Ok(blocking(move || stint_tls::replace_file(&file, &bytes, 0o600)).await??)
-    }
-}
-
-fn origin(replica: &Replica, key: &str) -> Origin {
-    Origin {
-        remote: format!("replica {}", replica.id()),
-        request_id: key.to_owned(),
-        ..Origin::default()
     }
 }
