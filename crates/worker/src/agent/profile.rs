@@ -21,6 +21,7 @@ use super::Agent;
 use super::scopes::Scopes;
 use crate::config::Config;
 use crate::host::path::short_hash;
+use crate::host::proc::host_labels;
 use crate::host::service;
 use crate::limits::{INSPECTION_INTERVAL, RESERVE_REPORT_INTERVAL};
 use crate::requirements::{RequirementChecker, obstacles_in};
@@ -53,11 +54,8 @@ impl HostFacts {
         if config.runner.is_some() {
             return Self { place: is_remote.into(), ..Self::default() };
         }
-        let host = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-        let labels =
-            [("os", std::env::consts::OS), ("arch", std::env::consts::ARCH), ("host", host.trim())];
         Self {
-            labels: labels.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
+            labels: host_labels(),
             place: if is_remote { instance_hash(&config.data_dir) } else { 0 },
             inspect_at: Some(Instant::now()),
             ..Self::default()

@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 use std::{fs, io};
 
 use rustix::process::Pid;
-use stint_core::{JobId, LeaseId};
+use stint_core::{JobId, Labels, LeaseId};
 
 use stint_guardian::proc::LastPid;
 pub(crate) use stint_guardian::proc::{Stat, all, descendants, signal, stat};
@@ -19,6 +19,14 @@ pub(crate) struct RunId {
 /// Returns the kernel's ID for this boot.
 pub(crate) fn boot_id() -> io::Result<String> {
     Ok(fs::read_to_string("/proc/sys/kernel/random/boot_id")?.trim().to_owned())
+}
+
+/// Returns the labels that every worker on this host has.
+pub(crate) fn host_labels() -> Labels {
+    let host = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    let labels =
+        [("os", std::env::consts::OS), ("arch", std::env::consts::ARCH), ("host", host.trim())];
+    labels.map(|(name, value)| (name.to_owned(), value.to_owned())).into()
 }
 
 /// Returns the most recently allocated PID, if the kernel shows it.

@@ -77,7 +77,7 @@ pub(super) async fn run(
             && (is_down || replica.propose(Command::Tick).await.is_ok())
         {
             reported = Some(is_down);
-            enqueue(replica, &alerts, why.as_deref(), &mut queues);
+            enqueue(replica, direct, &alerts, why.as_deref(), &mut queues);
         }
         join_all(queues.values_mut().map(|queue| send_due(replica, direct, queue))).await;
         // Write the marker only after the first delivery attempt, because a hung disk may be the cause of the
@@ -93,7 +93,13 @@ pub(super) async fn run(
 
 /// Queues an alert for each mail and webhook notifier that this replica may use. `why` is `None` for a
 /// recovery.
-fn enqueue(replica: &Replica, alerts: &ClusterAlerts, why: Option<&str>, queues: &mut Queues) {
+fn enqueue(
+    replica: &Replica,
+    direct: &DirectSender,
+    alerts: &ClusterAlerts,
+    why: Option<&str>,
+    queues: &mut Queues,
+) {
     let me = replica.id();
     // Use the system clock, because the cluster's clock needs a majority.
     let since_epoch = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
@@ -113,6 +119,8 @@ fn enqueue(replica: &Replica, alerts: &ClusterAlerts, why: Option<&str>, queues:
         ),
         None => (Occasion::Recovery, format!("replica {me} can commit again")),
     };
+    let labels = replica.with_state(|state| Some(state.worker(me)?.labels()));
+    let labels = labels.unwrap_or_else(|| direct.labels());
     for name in &alerts.notify {
         let definition = replica.with_state(|state| {
             let action = state.notifier(name).filter(|it| it.action.starts_with(SENDER_PREFIX))?;
@@ -120,9 +128,8 @@ fn enqueue(replica: &Replica, alerts: &ClusterAlerts, why: Option<&str>, queues:
             let declared = state
                 .declared_action(&action.action)
                 .filter(|it| it.team.is_none() || !it.definition.contains("{secret:"))?;
-            let mut placements = declared.offer.placement.iter();
-            let is_allowed = placements.all(|it| state.worker(me).is_some_and(|me| it.allows(me)));
-            is_allowed.then(|| declared.definition.clone())
+            let selector = declared.offer.placement.as_ref().and_then(|it| it.selector.as_ref());
+            selector.is_none_or(|it| it.matches(&labels)).then(|| declared.definition.clone())
         });
         let Some(sender) = definition.and_then(|text| Sender::parse(name, &text).ok()) else {
             continue;

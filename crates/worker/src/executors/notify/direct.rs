@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use stint_core::{JobId, Notification};
-use stint_declare::Sender;
+use stint_core::{JobId, Labels, Notification};
+use stint_declare::{REPLICA_LABEL, Sender};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::{Message, SendAttempt, SendPolicy, reason};
 use crate::config::Config;
 use crate::executors::webhook::RequestIds;
+use crate::host::proc::host_labels;
 use crate::host::wait::blocking;
 
 /// A handle that sends with the current configuration of a worker.
@@ -31,6 +32,14 @@ impl DirectSender {
     /// Returns whether the worker's configuration lets it send at all.
     pub fn is_enabled(&self) -> bool {
         SendPolicy::of(&self.0.borrow()).is_enabled()
+    }
+
+    /// Returns the labels of a replica that runs no worker, such as a standby.
+    pub fn labels(&self) -> Labels {
+        let mut labels = host_labels();
+        labels.insert(REPLICA_LABEL.to_owned(), String::new());
+        labels.extend(self.0.borrow().labels.clone());
+        labels
     }
 
     /// Makes one attempt, within the sender's deadline. `id` is the same for all attempts of a message.
