@@ -78,6 +78,7 @@ impl Operator {
         self.run_until("the cluster to form", Ledger::is_formed);
         self.ledger.borrow_mut().wants_backup = true;
         self.run_until("the backup", |ledger| !ledger.wants_backup);
+        self.run_until("the ticks", Ledger::is_ticking);
     }
 
     fn act(&mut self) {

@@ -9,7 +9,7 @@ use stint_consensus::{
     Config, FormationConfig, LogRetention, Memory, PeerList, RepairContacts, Replica, Timing,
     WallClock,
 };
-use stint_core::{Command, Timestamp, WorkerId};
+use stint_core::{Command, CronId, CronPolicy, NewCron, Span, Timestamp, WorkerId};
 use stint_storage::Store;
 use tokio::time::sleep;
 
@@ -20,6 +20,9 @@ use crate::replica::{HostResult, PEER_PORT, member};
 use crate::scenario::EPOCH_MS;
 use crate::trace::{self, Trace};
 use crate::{net, print_line};
+
+/// The interval of the schedule that all clusters inherit.
+const TICK_INTERVAL: Span = Span::from_ms(1_000);
 
 #[derive(Clone)]
 pub(super) struct Host {
@@ -105,7 +108,7 @@ impl Host {
         }
     }
 
-    /// Submits jobs that no worker runs. They stand for ticks: two clusters that both accept one would both fire.
+    /// Submits jobs that no worker runs. They show which clusters work, and which disks have the newest data.
     async fn submit(&self, replica: &Replica) -> HostResult {
         loop {
             sleep(Duration::from_millis(500)).await;
@@ -114,6 +117,7 @@ impl Host {
                 self.ledger.borrow_mut().accept(self.name, number);
             }
             if replica.is_leader() && self.ledger.borrow().wants_backup {
+                Self::schedule(replica).await?;
                 self.back_up(replica).await?;
             }
         }
@@ -131,10 +135,36 @@ impl Host {
         let jobs = replica.with_state(|state| {
             ledger.accepted.iter().copied().filter(|it| state.job(job_id(*it)).is_some()).collect()
         });
+        let now = replica.now();
+        let ticks = replica.with_state(|state| {
+            let runnable = state.jobs().filter(|job| !state.is_held(job));
+            let ticks = runnable.filter_map(|job| job.extra().cron?.tick);
+            ticks.filter(|at| at.plus(TICK_INTERVAL).plus(TICK_INTERVAL) >= now).collect()
+        });
         let host = ledger.host(self.name);
-        host.jobs = jobs;
+        (host.jobs, host.ticks) = (jobs, ticks);
         host.printed = status.warnings.into_iter().map(|it| it.text).collect();
         host.members = status.members.len();
+    }
+
+    async fn schedule(replica: &Replica) -> HostResult {
+        let anchor = replica.now();
+        let cron = NewCron {
+            id: CronId::from_bytes([9; 16]),
+            name: None,
+            set: None,
+            paused: None,
+            spec: noop(0, replica).spec,
+            retries: None,
+            schedule: "@every 1s".to_owned(),
+            time_zone: None,
+            policy: CronPolicy::default(),
+            anchor,
+            next_run: anchor.plus(TICK_INTERVAL),
+            undecided: None,
+        };
+        replica.propose(Command::PutCron(Box::new(cron))).await??;
+        Ok(())
     }
 
     async fn back_up(&self, replica: &Replica) -> HostResult {

@@ -2,13 +2,15 @@
 //!
 //! - No repair succeeds beside its working cluster, and no cluster is founded while a listed standby has jobs.
 //! - A replica of a cluster that accepts work never exits, unless it was removed.
-//! - Two clusters that accept work and can reach each other both raise an alert, whose advice leaves one of them.
+//! - Two clusters that release the same tick to their workers, and can reach each other, both raise an alert. Its advice
+//!   leaves one of them.
 //! - No advice deletes the last copy of a job that was submitted after the last repair. The operator has agreed to
 //!   lose earlier ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use stint_core::Timestamp;
 use stint_test_rng::Rng;
 
 use super::NAMES;
@@ -49,6 +51,8 @@ pub(super) struct Ledger {
 pub(super) struct HostRecord {
     /// The accepted jobs on its disk.
     pub(super) jobs: BTreeSet<u128>,
+    /// The latest ticks for which its state has a job that is not held.
+    pub(super) ticks: BTreeSet<Timestamp>,
     /// Its warnings, or the reason why it waits or has exited.
     pub(super) printed: Vec<String>,
     pub(super) members: usize,
@@ -66,6 +70,10 @@ impl Ledger {
     pub(super) fn is_formed(&self) -> bool {
         self.working().count() == NAMES.len()
             && self.hosts.values().all(|it| it.members == NAMES.len() && it.printed.is_empty())
+    }
+
+    pub(super) fn is_ticking(&self) -> bool {
+        self.hosts.values().all(|it| it.ticks.len() > 1)
     }
 
     pub(super) fn list(&mut self, name: Name, peers: &[Name], standbys: &[Name]) {
@@ -87,6 +95,7 @@ impl Ledger {
     pub(super) fn stop(&mut self, name: Name) {
         let host = self.host(name);
         host.accepted_at = None;
+        host.ticks.clear();
         host.printed.retain(|text| text.starts_with(EXIT));
     }
 
@@ -130,12 +139,20 @@ impl Ledger {
             let own = self.hosts.values().filter(|it| it.cluster == cluster);
             own.flat_map(|it| &it.printed).any(|text| text.contains("run twice"))
         };
-        let pairs = self.working().flat_map(|one| self.working().map(move |other| (one, other)));
-        let mut rivals = pairs.filter(|(a, b)| a.1 != b.1 && self.reaches(a.0, b.0, trace));
-        let silent = rivals.find(|(a, b)| !has_alert(a.1) || !has_alert(b.1));
-        drop(rivals);
-        if let Some(((one, _), (other, _))) = silent {
-            self.violate(format!("{one} and {other} run two clusters, without an alert on both"));
+        let pairs = NAMES.into_iter().flat_map(|one| NAMES.map(|other| (one, other)));
+        let silent =
+            pairs.filter(|(one, other)| self.reaches(one, other, trace)).find(|(one, other)| {
+                let (a, b) = (&self.hosts[one], &self.hosts[other]);
+                let is_doubled = a.cluster != b.cluster && !a.ticks.is_disjoint(&b.ticks);
+                if is_doubled {
+                    print_line(&format!(
+                        "  a tick runs at {one}, and at {other} in another cluster"
+                    ));
+                }
+                is_doubled && !(has_alert(a.cluster) && has_alert(b.cluster))
+            });
+        if let Some((one, other)) = silent {
+            self.violate(format!("a tick runs at {one} and at {other}, without an alert on both"));
         }
     }
 
