@@ -59,7 +59,7 @@ fn released_programs() -> Vec<PathBuf> {
     std::env::split_paths(&paths.expect("STINT_RELEASED is not set")).collect()
 }
 
-fn last_release() -> PathBuf {
+pub(crate) fn last_release() -> PathBuf {
     released_programs().pop().expect("STINT_RELEASED is empty")
 }
 

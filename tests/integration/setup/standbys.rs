@@ -28,7 +28,7 @@ fn a_standby_continues_after_the_loss_of_the_site() {
     site.wait_for_status("standby");
     let ledger = site.path(STANDBY, "ledger");
     site.apply(&format!(
-        "[actions.pay]\nshell = 'echo $STINT_JOB_ID >> {ledger}; sleep 0.5'\nmax_running = 2\n"
+        "[actions.pay]\nshell = 'echo $STINT_JOB_ID $STINT_LEASE >> {ledger}; sleep 0.5'\nmax_running = 2\n"
     ));
     let submit =
         |site: &Site| site.admin(&["job", "submit", "pay"]).succeeds().out.trim().to_owned();
@@ -42,10 +42,16 @@ fn a_standby_continues_after_the_loss_of_the_site() {
     site.repair(STANDBY);
     site.serve(STANDBY);
     site.wait_for_status("stint maintenance end restore");
-    site.admin(&["job", "wait", &submit(&site)]).succeeds();
+    let new = submit(&site);
+    site.admin(&["job", "wait", &new]).succeeds();
 
+    // A worker that loses its lease before the takeover repeats its jobs under new leases.
     let paid = site.read(STANDBY, "ledger");
     assert_eq!(paid.lines().count(), paid.lines().collect::<BTreeSet<_>>().len(), "{paid}");
+    for (id, lease) in paid.lines().map(|line| line.split_once(' ').expect("no lease")) {
+        let lease: u64 = lease.parse().expect("invalid lease");
+        assert_eq!(lease > stint_core::limits::RESTORE_COUNTER_GAP, id == new, "{paid}");
+    }
     for id in accepted.iter().filter(|id| !paid.contains(*id)) {
         let job = site.admin_json(&["job", "get", id]).expect("no job");
         let is_held = job["waitReason"].as_str().is_some_and(|it| it.contains("after a repair"));

@@ -5,7 +5,11 @@
 use std::fs;
 use std::process::Command;
 
+use rustix::process::{Pid, Signal, kill_process};
+
 use super::site::{Site, finish};
+use crate::integration::notifications::servers::Receiver;
+use crate::integration::upgrade::last_release;
 use crate::support::program::{CommandOutput, under_test};
 use crate::support::{read_repository_file, text, wait_for};
 
@@ -15,12 +19,13 @@ const WORKER: usize = 4;
 #[test]
 fn the_page_leads_through_takeover_and_failback() {
     let mut site = Site::with_standby(&[0, 1, 2]);
-    site.apply("[actions.pay]\nshell = 'true'\n");
+    let page = read_repository_file("docs/operations/standby.md");
+    let check = blocks(&page, "toml").find(|it| it.starts_with("[checks")).expect("no check");
+    site.apply(&format!("[actions.pay]\nshell = 'true'\n{check}"));
     site.admin(&["queue", "pause", "pay"]).succeeds();
     let jobs = [(); 3].map(|()| site.submit("pay"));
     site.wait_until_ready(STANDBY);
 
-    let page = read_repository_file("docs/operations/standby.md");
     for section in page.split("\n## ") {
         if section.starts_with("Takeover") {
             (0..STANDBY).for_each(|host| site.kill(host));
@@ -30,13 +35,15 @@ fn the_page_leads_through_takeover_and_failback() {
                 site.wait_for_log(host, "has taken over");
             }
         }
-        let blocks = section.split("```console\n").skip(1).filter_map(|it| it.split("```").next());
-        let mut lines = blocks.flat_map(str::lines).peekable();
+        let mut lines = blocks(section, "console").flat_map(str::lines).peekable();
         while let Some((prompt, command)) = lines.next().and_then(|line| line.split_once("$ ")) {
             let shown: Vec<_> =
                 std::iter::from_fn(|| lines.next_if(|it| !it.contains("$ "))).collect();
             for host in if prompt == "far" { STANDBY..STANDBY + 1 } else { 0..STANDBY } {
-                site.follow(host, command, &shown);
+                match command.strip_prefix("systemctl enable --now ") {
+                    Some(timer) => site.fire_timer(host, section, timer),
+                    None => site.follow(host, command, &shown),
+                }
             }
         }
     }
@@ -118,24 +125,55 @@ fn one_file_neither_removes_nor_promotes_a_standby() {
 }
 
 #[test]
+#[ignore = "needs the released programs that STINT_RELEASED names"]
+fn an_upgrade_with_an_outdated_file_promotes_no_standby() {
+    let mut site = Site::on_loopback();
+    for host in [0, STANDBY] {
+        site.prepare_with_standby(host, &[0]);
+        std::os::unix::fs::symlink(last_release(), site.path(host, "stint")).expect("I/O error");
+        site.serve(host);
+    }
+    site.wait_for_peers(1);
+    site.wait_until_ready(STANDBY);
+    fs::remove_file(site.path(0, "stint")).expect("I/O error");
+
+    for (peers, difference) in
+        [(&[0][..], "is still a member"), (&[0, STANDBY], "has another role")]
+    {
+        site.kill(0);
+        site.list_peers(0, peers);
+        site.serve(0);
+        site.wait_for_status(&format!("{difference}: one host cannot change a standby"));
+    }
+    site.list_peers(STANDBY, &[0, STANDBY]);
+
+    site.wait_for_voters(2);
+}
+
+#[test]
+fn a_standby_alerts_the_notifiers_that_select_it() {
+    let mut site = Site::with_standby(&[0]);
+    let [own, other] = [(); 2].map(|()| Receiver::start(0));
+    site.apply(&format!(
+        "notifiers.own = {{ webhook.url = '{}', where = 'os == linux && (peer0 || peer{STANDBY})' }}\n\
+         notifiers.other = {{ webhook.url = '{}', where = 'peer0' }}\n\
+         cluster = {{ notify = ['other', 'own'], grace = '1s' }}\n",
+        own.url, other.url
+    ));
+    site.wait_until_ready(STANDBY);
+
+    site.kill(0);
+
+    let has_alert = |it: &Receiver| it.titles().concat().contains("no working majority");
+    wait_for("the alert", || has_alert(&own).ok_or("no alert"));
+    site.wait_for_log(STANDBY, "sent a cluster alert directly");
+    assert!(!has_alert(&other));
+}
+
+#[test]
 fn a_run_on_a_surviving_worker_ends_once() {
     let mut site = Site::with_standby(&[0]);
-    let invited = site.admin(&["worker", "invite"]).succeeds().out;
-    let invitation = invited.split(['\'', ' ', '\n']).find(|it| it.starts_with("stint_"));
-    site.join_worker(WORKER, invitation.expect("no invitation"));
-    let dir = site.path(STANDBY, "");
-    let script = format!(
-        "echo start >> {dir}$STINT_JOB_ID; until test -e {dir}$STINT_JOB_ID.gate; do sleep 0.1; done; echo end"
-    );
-    site.apply(&format!(
-        "[actions.dump]\nwhere = 'remote'\ndisconnect_timeout = '1h'\nshell = '{script}'\n"
-    ));
-    let [lost, in_outage, later] = [(); 3].map(|()| site.submit("dump"));
-    for job in [&lost, &in_outage, &later] {
-        wait_for("the run to start", || fs::metadata(site.path(STANDBY, job)));
-    }
-    site.wait_until_ready(STANDBY);
-    let open_gate = |site: &Site, job| site.write(STANDBY, &format!("{job}.gate"), "");
+    let [lost, in_outage, later] = site.start_remote_runs();
 
     site.kill(STANDBY);
     open_gate(&site, &lost);
@@ -157,13 +195,44 @@ fn a_run_on_a_surviving_worker_ends_once() {
     }
 }
 
+#[test]
+fn dismissed_work_stays_so_when_its_worker_returns() {
+    let mut site = Site::with_standby(&[0]);
+    let [lost, surviving] = site.start_remote_runs();
+    site.kill(STANDBY);
+    open_gate(&site, &lost);
+    site.admin(&["job", "wait", &lost]).succeeds();
+    site.kill(0);
+    site.repair(STANDBY);
+    let worker = Pid::from_child(site.service(WORKER).expect("no worker"));
+    kill_process(worker, Signal::STOP).expect("kill failed");
+    site.serve(STANDBY);
+    site.wait_until_ready(STANDBY);
+
+    site.admin(&["maintenance", "end", "restore", "--dismiss"]).succeeds();
+    kill_process(worker, Signal::CONT).expect("kill failed");
+
+    open_gate(&site, &surviving);
+    for (job, status) in [(lost, "cancel"), (surviving, "done")] {
+        let ended = site.admin_json(&["job", "wait", &job]).expect("no job");
+        assert_eq!((text(&ended["status"]), &*site.read(STANDBY, &job)), (status, "start\n"));
+    }
+}
+
+fn open_gate(site: &Site, job: &str) {
+    site.write(STANDBY, &format!("{job}.gate"), "");
+}
+
+/// Returns the contents of the code blocks in this language.
+fn blocks<'a>(markdown: &'a str, language: &'a str) -> impl Iterator<Item = &'a str> {
+    markdown.split("```").filter_map(move |it| it.strip_prefix(language)?.strip_prefix('\n'))
+}
+
 impl Site {
     fn with_standby(voters: &[usize]) -> Self {
         let mut site = Self::on_loopback();
-        let listed = format!("standbys = ['{}']\nsecret_file", site.ip(STANDBY));
         for host in voters.iter().copied().chain([STANDBY]) {
-            site.prepare_peer(host, voters);
-            site.edit_config(host, "secret_file", &listed);
+            site.prepare_with_standby(host, voters);
             site.serve(host);
         }
         site.wait_for_peers(voters.len());
@@ -174,6 +243,46 @@ impl Site {
 
     fn submit(&self, action: &str) -> String {
         text(&self.admin_json(&["job", "submit", action]).expect("no job")["id"]).to_owned()
+    }
+
+    fn prepare_with_standby(&self, host: usize, voters: &[usize]) {
+        self.prepare_peer(host, voters);
+        let listed = format!("standbys = ['{}']\nsecret_file", self.ip(STANDBY));
+        self.edit_config(host, "secret_file", &listed);
+    }
+
+    /// Starts runs with a `disconnect_timeout` on a new remote worker. Each lasts until its gate is opened.
+    fn start_remote_runs<const N: usize>(&mut self) -> [String; N] {
+        let invited = self.admin(&["worker", "invite"]).succeeds().out;
+        let invitation = invited.split(['\'', ' ', '\n']).find(|it| it.starts_with("stint_"));
+        self.join_worker(WORKER, invitation.expect("no invitation"));
+        let dir = self.path(STANDBY, "");
+        let script = format!(
+            "echo start >> {dir}$STINT_JOB_ID; until test -e {dir}$STINT_JOB_ID.gate; do sleep 0.1; done; echo end"
+        );
+        self.apply(&format!(
+            "[actions.dump]\nwhere = 'remote'\ndisconnect_timeout = '1h'\nshell = '{script}'\n"
+        ));
+        let jobs = [(); N].map(|()| self.submit("dump"));
+        for job in &jobs {
+            wait_for("the run to start", || fs::metadata(self.path(STANDBY, job)));
+        }
+        self.wait_until_ready(STANDBY);
+        jobs
+    }
+
+    /// Runs the service of a timer that the page defines, and checks that its check has received a success.
+    fn fire_timer(&self, host: usize, section: &str, timer: &str) {
+        let unit = |name: &str| {
+            let heading = format!("# /etc/systemd/system/{name}\n");
+            blocks(section, "ini").find(|it| it.starts_with(&heading)).expect("no such unit")
+        };
+        assert!(unit(timer).contains("\nOnCalendar="));
+        let mut service = unit(&timer.replace(".timer", ".service")).lines();
+        let command = service.find_map(|line| line.strip_prefix("ExecStart=")).expect("no command");
+        self.shell(host, command).succeeds();
+        let listed = self.admin_json(&["check"]).expect("no checks");
+        assert_eq!(listed["checks"][0]["status"], "ok", "{listed}");
     }
 
     /// Runs a command of the page until it succeeds with the lines that the page shows. Stands in for systemd.
@@ -206,7 +315,8 @@ impl Site {
             ("/var/lib/stint", self.path(host, "data")),
             ("/var/backups/stint", self.path(host, "backups")),
         ];
-        let line = line.replace("runuser -u stint -- ", "");
+        let line =
+            line.replace("runuser -u stint -- ", "").replace("-- stint ", "-- \"$PROGRAM\" ");
         let line = paths.iter().fold(line, |line, (from, to)| line.replace(from, to));
         let script = format!(
             r#"stint() {{
