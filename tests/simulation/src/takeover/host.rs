@@ -9,7 +9,7 @@ use stint_consensus::{
     Config, FormationConfig, LogRetention, Memory, PeerList, RepairContacts, Replica, Timing,
     WallClock,
 };
-use stint_core::{Command, CronId, CronPolicy, NewCron, Span, Timestamp, WorkerId};
+use stint_core::{Command, CronId, CronPolicy, NewCron, Overlap, Span, Timestamp, WorkerId};
 use stint_storage::Store;
 use tokio::time::sleep;
 
@@ -158,7 +158,7 @@ impl Host {
             retries: None,
             schedule: "@every 1s".to_owned(),
             time_zone: None,
-            policy: CronPolicy::default(),
+            policy: CronPolicy { overlap: Overlap::Allow, ..CronPolicy::default() },
             anchor,
             next_run: anchor.plus(TICK_INTERVAL),
             undecided: None,
