@@ -162,6 +162,21 @@ BUGS = [
     ]),
 ]
 
+# The bugs for the simulation of takeovers.
+TAKEOVER_BUGS = [
+    ("a repair asks no other replica", [
+        ("consensus/src/formation/repair_check.rs",
+         "        let own = survivor.identity.replica;\n",
+         "        if SABOTAGED {\n            return Ok(());\n        }\n        let own = survivor.identity.replica;\n"),
+    ]),
+    ("an empty site does not wait for its standby", [
+        ("consensus/src/formation/founding.rs",
+         "            Err(error) if standbys.contains(address) => {\n",
+         "            Err(_) if SABOTAGED && standbys.contains(address) => continue,\n"
+         "            Err(error) if standbys.contains(address) => {\n"),
+    ]),
+]
+
 # A seed that detects the bug, which is tried first. The search starts at 1.
 FIRST_SEEDS: dict[str, int] = {
     "an append is acknowledged before it is synced": 4,
@@ -173,4 +188,6 @@ FIRST_SEEDS: dict[str, int] = {
     "a skewed leader clock sets the log time": 9,
     "a backfill ignores finished ticks": 4,
     "a worker keeps running after its lease expires": 10,
+    "a repair asks no other replica": 2,
+    "an empty site does not wait for its standby": 5,
 }
