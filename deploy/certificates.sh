@@ -53,7 +53,7 @@ authority peer-ca
 for replica in "$@"; do
   id=${replica%%=*} names=
   [[ $id =~ ^[0-9a-f]{12}$ && $replica = *=?* ]] || { echo "$replica: expected ID=NAME[,NAME...] with an ID of 12 hex digits" >&2; exit 2; }
-  for name in $(tr ',' '\n' <<< "${replica#*=},${SHARED_NAME:-stint}" | awk '!seen[$0]++'); do
+  for name in $(tr ',' '\n' <<< "${replica#*=},${SHARED_NAME:-stint},ready.stint" | awk '!seen[$0]++'); do
     # An IP address has only digits and dots, or contains a colon.
     if [[ $name =~ ^[0-9.]+$ || $name = *:* ]]; then names+=",IP:$name"; else names+=",DNS:$name"; fi
   done

@@ -9,8 +9,9 @@ use std::time::Duration;
 use futures_util::TryFutureExt as _;
 use futures_util::future::BoxFuture;
 use tonic::{Response, Status};
-use tonic_health::pb::HealthCheckRequest;
+use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
+use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
 use crate::error::{Code, Error, Failure};
 use crate::limits;
@@ -297,7 +298,7 @@ impl Client {
         answer
     }
 
-    /// Moves past a silent replica with a harmless call, before one that must not be sent twice.
+    /// Moves past silent and unready replicas with a harmless call, before one that must not be sent twice.
     async fn find_live_replica(&self, failover: &mut Failover) {
         let check = |channel| -> AnyCall<'_> {
             let answer =
@@ -306,13 +307,19 @@ impl Client {
         };
         let (longest, mut copies) =
             (failover.attempt_timeout(limits::HANDSHAKE_TIMEOUT) / 2, Vec::new());
-        drop(
-            tokio::time::timeout(
-                longest,
-                self.race(failover, Some(Duration::ZERO), Delivery::default(), &mut copies, &check),
-            )
-            .await,
-        );
+        let search = async {
+            for _ in 0..self.endpoints().len() {
+                let (extra, delivery) = (Some(Duration::ZERO), Delivery::default());
+                let answer = self.race(failover, extra, delivery, &mut copies, &check).await.ok();
+                let health =
+                    answer.and_then(|it| it.into_inner().downcast::<HealthCheckResponse>().ok());
+                if health.is_none_or(|health| health.status() == ServingStatus::Serving) {
+                    return;
+                }
+                failover.switch_to(self.endpoints(), failover.number + 1);
+            }
+        };
+        drop(tokio::time::timeout(longest, search).await);
     }
 }
 

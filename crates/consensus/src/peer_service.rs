@@ -177,7 +177,8 @@ impl PeerService {
             let append = message.and_then(|message| {
                 check_raft_request(&receiver, sender, &message.cluster, message.target)
                     .and_then(|()| check_vote_sender(sender, message.vote.as_ref()))
-                    .inspect(|()| receiver.node().record_contact(message.vote.as_ref()))
+                    .inspect(|()| receiver.node().record_contact(&message))
+                    .and_then(|()| early_election::check_not_replacing(receiver.node(), &message))
                     .and_then(|()| receiver.requests.check_reserve_for(&message.entries))
                     .and_then(|()| {
                         if message.entries.is_empty() { Ok(()) } else { check_disk(&receiver) }
@@ -247,6 +248,9 @@ impl PeerService {
         let (is_early, request) = (request.is_leader_gone, vote_request(request)?);
         if let Some(refusal) = group.vote_refusal(&request) {
             return Ok(Response::new(vote_answer(&refusal)));
+        }
+        if is_early {
+            group.node().leader_contact.link.record_early_pre_vote();
         }
         let mut answer = group.node().raft.pre_vote(request.clone()).await.map_err(failed)?;
         if is_early && !answer.vote_granted {

@@ -15,6 +15,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use stint_proto::peer::v1::peer_client::PeerClient;
@@ -23,7 +24,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tonic::transport::{Channel, Endpoint};
 
-use crate::limits::{CONNECT_TIMEOUT, MESSAGE_BYTES_MAX, PING_INTERVAL, TCP_TIMEOUT};
+use crate::limits::{CONNECT_TIMEOUT, MESSAGE_BYTES_MAX, PING_INTERVAL, PROBE_BYTES, TCP_TIMEOUT};
 use crate::peers::failures::FailureLog;
 use crate::peers::notices::Notices;
 use crate::peers::routes::Routes;
@@ -125,15 +126,34 @@ impl Peers {
         error.is_some_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
     }
 
-    /// Opens a connection and ends it at once. Succeeds when the peer ends it too, which takes two round trips.
+    /// Opens a connection and ends it at once. Succeeds when the peer has answered, which takes two round trips.
     pub(crate) async fn probe(&self, peer: u64, recorded: &str) -> io::Result<()> {
+        self.prepare_probe(peer, recorded).await?.await
+    }
+
+    /// Resolves the peer's name, and returns the rest of [`Self::probe`].
+    pub(crate) async fn prepare_probe(
+        &self,
+        peer: u64,
+        recorded: &str,
+    ) -> io::Result<BoxFuture<'_, io::Result<()>>> {
         let address = self.routes.resolve(peer, recorded);
-        let mut stream = match &self.network {
-            Some(network) => door::RawStream::Right(network.connect(&address).await?),
-            None => door::RawStream::Left(TcpStream::connect(address).await?),
+        let resolved: Vec<_> = match self.network {
+            Some(_) => Vec::new(),
+            None => tokio::net::lookup_host(address.clone()).await?.collect(),
         };
-        stream.shutdown().await?;
-        stream.read(&mut [0]).await.map(drop)
+        Ok(Box::pin(async move {
+            let mut stream = match &self.network {
+                Some(network) => door::RawStream::Right(network.connect(&address).await?),
+                None => door::RawStream::Left(TcpStream::connect(resolved.as_slice()).await?),
+            };
+            stream.shutdown().await?;
+            let mut answer = vec![0; PROBE_BYTES];
+            let count = stream.read(&mut answer).await?;
+            // A proxy may close the connection instead of passing the answer on.
+            drop(stream.read_exact(answer.split_at_mut(count).1).await);
+            Ok(())
+        }))
     }
 
     /// Drops the clients for addresses that their members do not have.

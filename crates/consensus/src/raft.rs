@@ -4,11 +4,14 @@ pub(crate) mod appends;
 mod borrowed;
 pub(crate) mod handover;
 pub(crate) mod heartbeat;
+mod lag;
 pub(crate) mod leader_contact;
+mod leader_link;
 pub(crate) mod leader_streams;
 pub(crate) mod log_store;
 pub(crate) mod network;
 pub(crate) mod node;
+pub(crate) mod reach;
 pub(crate) mod silence;
 pub(crate) mod skipped;
 

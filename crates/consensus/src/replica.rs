@@ -11,6 +11,7 @@ mod job_status;
 mod jobs;
 mod past_ticks;
 mod quotas;
+mod readiness;
 mod revisions;
 mod run_stats;
 pub(crate) mod runs;
@@ -120,13 +121,11 @@ impl Replica {
         // This version stores output and history as only the releases from the floor on can read them.
         store.level().raise(Level::FLOOR.get()).map_err(Error::failed)?;
         let log = LogStore::open(&store, failure.clone())?;
-        let store_log = store.log.clone();
-        let store = Arc::new(store);
+        let (store_log, store) = (store.log.clone(), Arc::new(store));
         let applied = restored(store, failure.clone(), config.memory.clone(), observer).await?;
         let applied = Arc::new(applied);
-        let network = config.peer_listener.network();
-        let snapshot_rate = config.timing.snapshot_bytes_per_second;
-        let peers = Peers::new(config.peer_tls.clone(), network, snapshot_rate);
+        let rate = config.timing.snapshot_bytes_per_second;
+        let peers = Peers::new(config.peer_tls.clone(), config.peer_listener.network(), rate);
         let peers = Arc::new(peers.with_leader_lease(config.timing.election_max));
         let network = Network {
             cluster: cluster.clone(),
@@ -466,6 +465,7 @@ fn spawn(
         Box::pin(members::level::run(Arc::clone(group))),
         Box::pin(members::early_election::run(Arc::clone(group))),
         Box::pin(raft::silence::watch(Arc::clone(group.node()))),
+        Box::pin(raft::reach::watch(Arc::clone(group.node()))),
         Box::pin(raft::watch(Arc::clone(group.node()))),
         Box::pin(tasks::ticker::run(Arc::clone(&group.requests))),
         Box::pin(tasks::log_time::run(Arc::clone(&group.requests))),

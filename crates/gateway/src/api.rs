@@ -329,21 +329,20 @@ impl Api {
         self.stopping.clone()
     }
 
-    /// Checks that this replica can serve consistent reads. The error is the reason why it cannot.
+    /// Checks that callers should be sent to this replica. The error is the reason why not.
     pub(crate) async fn readiness(&self) -> Result<(), String> {
-        if self.is_leaving.load(Ordering::Relaxed) || *self.stopping.borrow() {
-            return Err("this replica is shutting down".to_owned());
-        }
-        let status = self.replica.status();
-        if let Some(reason) = status.no_vote.clone().or_else(|| health::no_leader(&status)) {
-            return Err(reason);
-        }
-        let barrier = tokio::time::timeout(limits::READY_TIMEOUT, self.barrier());
-        if let Ok(outcome) = barrier.await {
-            return outcome.map_err(|error| error.to_string());
-        }
-        let waited = limits::READY_TIMEOUT.as_secs();
-        Err(format!("this replica did not catch up with its leader within {waited} s"))
+        self.check_not_leaving()?;
+        self.replica.check_ready().await
+    }
+
+    /// Like [`Self::readiness`], without asking the leader.
+    pub(crate) fn is_ready_now(&self) -> bool {
+        self.check_not_leaving().is_ok() && self.replica.check_ready_now().is_ok()
+    }
+
+    fn check_not_leaving(&self) -> Result<(), String> {
+        let is_leaving = self.is_leaving.load(Ordering::Relaxed) || *self.stopping.borrow();
+        if is_leaving { Err("this replica is shutting down".to_owned()) } else { Ok(()) }
     }
 }
 

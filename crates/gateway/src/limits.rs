@@ -307,14 +307,11 @@ pub(crate) const PREFLIGHT_AGE: Duration = Duration::from_mins(10);
 /// The retry delay suggested when there is no leader or a limit is reached. An election takes about a second.
 pub(crate) const RETRY_AFTER: Duration = Duration::from_secs(1);
 
-/// How long a readiness probe waits for its read barrier.
-pub(crate) const READY_TIMEOUT: Duration = Duration::from_secs(1);
-
 /// The maximum size of a compiled parameter pattern. Workers do not declare larger ones.
 pub(crate) const PATTERN_PROGRAM_BYTES_MAX: usize = 256 * 1024;
 
 /// How often the gRPC health service polls readiness while it has watchers.
-pub(crate) const HEALTH_INTERVAL: Duration = Duration::from_millis(500);
+pub(crate) const HEALTH_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The pause after a failed `accept`, which may mean that file descriptors have run out.
 pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(100);

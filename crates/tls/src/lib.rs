@@ -47,7 +47,7 @@ pub use peers::Peers;
 pub use peers::announcement::KeyringMismatch;
 pub use peers::applicant::Applicant;
 pub use peers::managed::{CA_FILE, Managed, ManagedConfig};
-pub use server::Server;
+pub use server::{READY_NAME, Server};
 pub use shared_secret::SharedSecret;
 pub use trust::Trust;
 pub use trusted::Encrypted;

@@ -8,7 +8,8 @@ use std::time::{Duration, SystemTime};
 use parking_lot::Mutex;
 use rustls::ServerConfig;
 use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::server::WebPkiClientVerifier;
+use rustls::server::{ClientHello, ResolvesServerCert, WebPkiClientVerifier};
+use rustls::sign::CertifiedKey;
 use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
 use webpki::EndEntityCert;
@@ -24,6 +25,10 @@ use crate::trusted::Encrypted;
 /// The ALPN protocols: HTTP/2 and HTTP/1.1.
 const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
 
+/// The server name that only a ready replica accepts. A proxy that asks for it learns of a fault before it has sent the
+/// request, so it can take any request to another replica.
+pub const READY_NAME: &str = "ready.stint";
+
 /// Accepts client connections. Clones share the certificate.
 #[derive(Clone, derive_more::Debug)]
 #[debug("Server")]
@@ -31,10 +36,13 @@ pub struct Server {
     live: Arc<Reloadable<Configs>>,
     /// Canceled and replaced when the workers' CAs change, which closes their connections.
     trust: Arc<Mutex<CancellationToken>>,
+    is_ready: bool,
 }
 
 struct Configs {
     config: Arc<ServerConfig>,
+    /// The same, without [`READY_NAME`].
+    unready: Arc<ServerConfig>,
     /// The certificate that clients see, followed by its intermediates.
     chain: Vec<CertificateDer<'static>>,
     /// The CAs for worker certificates; empty if workers need none.
@@ -51,13 +59,13 @@ impl Server {
     pub fn load_with_workers(files: Files, workers_ca: Option<PathBuf>) -> Result<Self, Error> {
         let files = [files.certificate, files.key].into_iter().chain(workers_ca).collect();
         let live = Reloadable::load("the client-facing certificate", files, build_configs)?;
-        Ok(Self { live: Arc::new(live), trust: Arc::default() })
+        Ok(Self { live: Arc::new(live), trust: Arc::default(), is_ready: true })
     }
 
     /// Uses a generated certificate and key.
     pub(crate) fn from_pems(pems: &[Pem; 2]) -> Result<Self, Error> {
         let live = Reloadable::in_memory(pems, build_configs)?;
-        Ok(Self { live: Arc::new(live), trust: Arc::default() })
+        Ok(Self { live: Arc::new(live), trust: Arc::default(), is_ready: true })
     }
 
     /// Switches to a generated certificate and key.
@@ -81,10 +89,19 @@ impl Server {
         self.live.notices(now)
     }
 
+    /// Returns a clone that accepts [`READY_NAME`] only if `is_ready`.
+    #[must_use]
+    pub fn with_readiness(&self, is_ready: bool) -> Self {
+        Self { is_ready, ..self.clone() }
+    }
+
     /// Performs the handshake of a connection within `timeout`.
     pub async fn accept(&self, stream: TcpStream, timeout: Duration) -> Result<Stream, Refused> {
         let trust = self.trust.lock().clone();
-        let config = Arc::clone(&self.live.current().config);
+        let config = {
+            let configs = self.live.current();
+            Arc::clone(if self.is_ready { &configs.config } else { &configs.unready })
+        };
         let stream = accept::accept(stream, config, timeout).await?;
         Ok(Stream::Right(if stream.get_ref().1.peer_certificates().is_some() {
             Encrypted::revocable(stream, trust)
@@ -130,5 +147,16 @@ fn build_configs(files: &[Pem]) -> Result<Configs, Error> {
             key.unusable(format!("the key does not match the certificate: {error}"))
         })?;
     config.alpn_protocols = PROTOCOLS.map(<[u8]>::to_vec).to_vec();
-    Ok(Configs { config: Arc::new(config), chain, authorities })
+    let mut unready = config.clone();
+    unready.cert_resolver = Arc::new(WithoutReadyName(Arc::clone(&config.cert_resolver)));
+    Ok(Configs { config: Arc::new(config), unready: Arc::new(unready), chain, authorities })
+}
+
+#[derive(Debug)]
+struct WithoutReadyName(Arc<dyn ResolvesServerCert>);
+
+impl ResolvesServerCert for WithoutReadyName {
+    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        if hello.server_name() == Some(READY_NAME) { None } else { self.0.resolve(hello) }
+    }
 }

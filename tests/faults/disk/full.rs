@@ -46,9 +46,8 @@ fn leader_with_a_full_disk_steps_down() {
     setup.assert_runs_job(1);
     setup.wait_for_warning(0, "the disk is full");
     setup.wait_for_warning(0, "free some space");
-    let rejected =
-        setup.cluster.post(0, "/api/v0/jobs", r#"{"action":"say"}"#).expect("request failed");
-    assert_eq!((rejected.status, rejected.error_code().as_str()), (507, "INSUFFICIENT_STORAGE"));
+    // As a follower, it passes submissions on.
+    setup.assert_runs_job(0);
 
     setup.disks[0].unfill();
     setup.assert_runs_job(0);

@@ -15,6 +15,8 @@ const BRIEF: Duration = Duration::from_millis(350);
 /// Long enough for an election by timeout.
 const LONG: Duration = Duration::from_millis(1_500);
 
+const SECOND: Duration = Duration::from_secs(1);
+
 /// Runs all scripts, and panics at the first failure.
 pub(crate) fn run(seed: u64) {
     let mut three = Cluster::start(seed, 3);
@@ -22,7 +24,6 @@ pub(crate) fn run(seed: u64) {
     the_longest_log_wins(&mut three);
     a_minority_cannot_depose_the_leader(&mut three);
     resets_alone_cause_no_election(&mut three);
-    refusals_alone_cause_no_election(&mut three);
     a_silent_leader_is_replaced_in_half_a_second(&mut three);
     a_distant_leader_stays(&mut three);
     a_rejected_leader_serves_no_stale_read(&mut three);
@@ -31,7 +32,15 @@ pub(crate) fn run(seed: u64) {
     equally_slow_disks_cause_no_election(&mut three);
     a_hung_leader_yields_even_to_slow_followers(&mut three);
     a_slow_leader_yields_to_fast_followers(&mut three);
+    a_cut_off_follower_refuses_in_a_second(&mut three);
+    a_follower_without_space_is_not_ready(&mut three);
+    a_blocked_leader_is_replaced_in_a_second(&mut three, Cluster::block);
     drop(three);
+
+    // A replica blames a leader only once in ten seconds.
+    a_blocked_leader_is_replaced_in_a_second(&mut Cluster::start(seed, 3), Cluster::reject);
+    a_far_slower_leader_is_replaced_in_a_second(&mut Cluster::start(seed, 3));
+    equally_slow_links_cause_no_election(&mut Cluster::start(seed, 3));
 
     let mut five = Cluster::start(seed, 5);
     a_killed_leader_is_replaced_early(&mut five);
@@ -39,6 +48,7 @@ pub(crate) fn run(seed: u64) {
     a_minority_cannot_depose_the_leader(&mut five);
     a_silent_voter_does_not_delay_the_election(&mut five);
     a_silent_leader_is_replaced_in_half_a_second(&mut five);
+    a_blocked_leader_is_replaced_in_a_second(&mut five, Cluster::block);
 }
 
 /// Tries every way to block connections between three replicas, and some between five.
@@ -125,16 +135,68 @@ fn resets_alone_cause_no_election(cluster: &mut Cluster) {
     assert_no_election(cluster, BRIEF);
 }
 
-fn refusals_alone_cause_no_election(cluster: &mut Cluster) {
+fn a_blocked_leader_is_replaced_in_a_second(
+    cluster: &mut Cluster,
+    block: fn(&Cluster, &str, &str),
+) {
     let (leader, followers) = cluster.settle();
-    cluster.pause_writes();
-    // One follower also loses its streams, so that it asks the other.
-    cluster.reject(leader, followers.last().expect("there are followers"));
-    for follower in followers {
-        cluster.reject(follower, leader);
+    // The round trips of earlier faults would add to the wait.
+    cluster.run_for(2 * LONG);
+    let term = cluster.term();
+    for follower in &followers {
+        block(cluster, follower, leader);
     }
-    // Later, the leader hands over by itself.
-    assert_no_election(cluster, 2 * BRIEF);
+
+    let took = cluster.time_to_write_in_new_term();
+
+    assert!(took < SECOND, "the failover took {took:?}");
+    cluster.run_for((2 * SECOND).saturating_sub(took));
+    assert_eq!(cluster.term(), term + 1, "one election is enough");
+    assert_eq!((cluster.ready(), cluster.refusing()), (followers, vec![leader]));
+}
+
+fn a_far_slower_leader_is_replaced_in_a_second(cluster: &mut Cluster) {
+    let (leader, followers) = cluster.settle();
+    cluster.set_latency_of(leader, Duration::from_millis(250));
+
+    let took = cluster.time_to_write_in_new_term();
+
+    assert!(took < SECOND, "the failover took {took:?}");
+    assert_no_election(cluster, LONG);
+    assert_eq!(cluster.ready(), followers);
+}
+
+fn equally_slow_links_cause_no_election(cluster: &mut Cluster) {
+    cluster.settle();
+    cluster.set_latency(Duration::from_millis(140));
+    assert_no_election(cluster, 3 * LONG);
+}
+
+fn a_cut_off_follower_refuses_in_a_second(cluster: &mut Cluster) {
+    for can_call in [true, false] {
+        let (leader, followers) = cluster.settle();
+        let &[victim, other] = followers.as_slice() else { panic!("followers: {followers:?}") };
+        cluster.run_for(2 * LONG);
+        for peer in [leader, other] {
+            cluster.block(peer, victim);
+            if !can_call {
+                cluster.block(victim, peer);
+            }
+        }
+
+        assert_no_election(cluster, SECOND);
+
+        assert_eq!(cluster.refusing(), [victim]);
+        assert_eq!(cluster.ready(), [leader.min(other), leader.max(other)]);
+    }
+}
+
+fn a_follower_without_space_is_not_ready(cluster: &mut Cluster) {
+    let (leader, followers) = cluster.settle();
+    let &[victim, other] = followers.as_slice() else { panic!("followers: {followers:?}") };
+    cluster.disk(victim).set_free(Some(0));
+    assert_no_election(cluster, LONG);
+    assert_eq!(cluster.ready(), [leader.min(other), leader.max(other)]);
 }
 
 fn a_silent_leader_is_replaced_in_half_a_second(cluster: &mut Cluster) {
@@ -183,7 +245,10 @@ fn equally_slow_disks_cause_no_election(cluster: &mut Cluster) {
     for name in followers.into_iter().chain([leader]) {
         cluster.disk(name).set_overloaded(true);
     }
-    assert_no_election(cluster, 12 * LONG);
+    for _ in 0..12 * 5 {
+        assert_no_election(cluster, LONG / 5);
+        assert!(cluster.ready().contains(&leader), "overload has left no replica ready");
+    }
 }
 
 fn a_hung_leader_yields_even_to_slow_followers(cluster: &mut Cluster) {

@@ -21,6 +21,8 @@ pub(crate) struct Firewall {
     pub(crate) closed: BTreeSet<String>,
     /// The routes on which new connections are refused, and open ones fail at their next write.
     pub(crate) rejected: BTreeSet<Route>,
+    /// The routes on which new connections hang, and open ones lose what is written.
+    pub(crate) dropped: BTreeSet<Route>,
 }
 
 /// An outbound connection that is subject to the firewall.
@@ -34,9 +36,12 @@ impl FilteredStream {
     pub(crate) async fn connect(from: &str, address: &str, trace: &Trace) -> io::Result<Self> {
         let to = address.split_once(':').map_or(address, |(host, _)| host);
         let route = (from.to_owned(), to.to_owned());
-        let Firewall { closed, rejected } = trace.observations().firewall.clone();
+        let Firewall { closed, rejected, dropped } = trace.observations().firewall.clone();
         if closed.contains(to) || rejected.contains(&route) {
             return Err(io::ErrorKind::ConnectionRefused.into());
+        }
+        if dropped.contains(&route) {
+            return std::future::pending().await;
         }
         Ok(Self { stream: TcpStream::connect(address).await?, route, trace: trace.clone() })
     }
@@ -60,6 +65,9 @@ impl AsyncWrite for FilteredStream {
     ) -> Poll<io::Result<usize>> {
         if self.trace.observations().firewall.rejected.contains(&self.route) {
             return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into()));
+        }
+        if self.trace.observations().firewall.dropped.contains(&self.route) {
+            return Poll::Ready(Ok(bytes.len()));
         }
         Pin::new(&mut self.stream).poll_write(cx, bytes)
     }

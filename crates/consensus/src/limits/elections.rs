@@ -26,11 +26,24 @@ pub(crate) const PROBE_ROUND_TRIPS: u32 = 3;
 /// A follower waits for a probe in this many steps, so that a stall of its own does not use up the wait.
 pub(crate) const PROBE_STEPS: u32 = 4;
 
+/// The size of the answer to a probe. It fits TCP's first window, and takes a second at 64 kbit/s.
+pub(crate) const PROBE_BYTES: usize = 8 * 1024;
+
+/// How often a follower may blame a leader for a broken link. If replication saturates every link, each leader is slow.
+pub(crate) const BLAME_INTERVAL: Duration = Duration::from_secs(10);
+
+/// How long a replica may take to apply what its leader has committed, and still be ready.
+pub(crate) const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How often a readiness check looks for a known fault during that time.
+pub(crate) const READINESS_STEPS: u32 = 20;
+
 /// How often a replica polls its peers while some voters cannot reach each other.
 pub(crate) const LINK_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How long a link must be broken before it counts. The voters notice a restart or a crash at different times.
 pub(crate) const LINK_PATIENCE: Duration = Duration::from_secs(5);
 
-/// The same for a leader that a majority cannot call. The leases of their workers are running out.
+/// The same for a leader that a majority cannot call. It applies if they have not replaced that leader
+/// themselves (`raft/reach.rs`).
 pub(crate) const LINK_PATIENCE_WITHOUT_MAJORITY: Duration = Duration::from_secs(1);

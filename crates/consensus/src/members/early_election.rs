@@ -1,7 +1,8 @@
 //! Elects a leader without waiting for a timeout, when the previous one is gone.
 //!
-//! A leader counts as gone when all its streams have ended and its peer port refuses connections, or when it is silent
-//! (`raft/silence.rs`). One that is overloaded does not look like that, and is left to Raft's timeouts.
+//! A leader counts as gone when all its streams have ended and its peer port refuses connections, when it is silent
+//! (`raft/silence.rs`), or when it cannot be called (`raft/reach.rs`). One that is overloaded does not look like that, and is
+//! left to Raft's timeouts.
 //!
 //! A follower that finds the leader gone asks for a pre-vote. Each voter checks the leader itself, and only then
 //! ignores its lease. Logs and vote floors are compared as in any pre-vote. With a majority, the follower campaigns as
@@ -20,6 +21,7 @@ use openraft::raft::{TransferLeaderRequest, VoteRequest, VoteResponse};
 use stint_pause::RetryPause;
 use stint_proto::peer::v1 as pb;
 use tokio::time::{Instant, sleep, timeout_at};
+use tonic::Status;
 
 use crate::limits::{EARLY_ELECTION_GRACE, EARLY_ELECTION_RETRY_DELAY};
 use crate::members::group::Group;
@@ -44,7 +46,7 @@ async fn replace_if_gone(group: &Group, leader: Vote) {
     let mut pause = RetryPause::new(EARLY_ELECTION_RETRY_DELAY, node.timing.election_max);
     while started.elapsed() < node.timing.election_max
         && node.vote().await == Some(leader)
-        && (is_disconnected(node, leader) || is_silent(node, leader.leader_id.term))
+        && (is_disconnected(node, leader) || is_unresponsive(node, leader))
     {
         // All followers notice at the same moment. To avoid competing, each leaves a turn to every better candidate.
         if is_gone(node, leader).await
@@ -69,6 +71,26 @@ pub(crate) async fn grants(
         && is_gone(node, answer.vote).await
 }
 
+/// Rejects the entries of a leader that this replica has just agreed to replace. With them, its log would outgrow the
+/// candidate's before the vote.
+pub(crate) fn check_not_replacing(
+    node: &Node,
+    append: &pb::AppendEntriesRequest,
+) -> Result<(), Status> {
+    let is_replacing = |vote: Vote| {
+        node.leader_contact.link.is_replacing(vote.leader_id.term, node.timing.election_min)
+    };
+    if !append.entries.is_empty() && append.vote.as_ref().map(vote_of).is_some_and(is_replacing) {
+        return Err(Status::failed_precondition("this replica is electing another leader"));
+    }
+    Ok(())
+}
+
+fn is_unresponsive(node: &Node, leader: Vote) -> bool {
+    let term = leader.leader_id.term;
+    is_silent(node, term) || node.leader_contact.link.is_at_fault(term)
+}
+
 /// Returns whether the vote is for another replica that was elected, and has no stream to this one.
 fn is_disconnected(node: &Node, leader: Vote) -> bool {
     leader.committed
@@ -79,7 +101,7 @@ fn is_disconnected(node: &Node, leader: Vote) -> bool {
 async fn is_gone(node: &Node, leader: Vote) -> bool {
     let id = leader.leader_id.node_id;
     let Some((member, _)) = node.nodes().remove(&id) else { return false };
-    is_silent(node, leader.leader_id.term)
+    is_unresponsive(node, leader)
         || is_disconnected(node, leader)
             && node.peers.refuses_connections(id, &member.peer_address).await
 }

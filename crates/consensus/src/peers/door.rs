@@ -1,19 +1,20 @@
-//! Accepts peer connections on a thread that does nothing else, and closes those that end without data.
+//! Accepts peer connections on a thread that does nothing else, and answers those that end without data.
 //!
-//! That answers a probe (see `raft/silence.rs`), however busy the replica's other threads are. Only a process that
-//! does not run at all leaves one unanswered.
+//! They are probes (see `raft/silence.rs`), and get their answer however busy the replica's other threads are. Only a
+//! process that does not run at all leaves one unanswered. The answer is large enough to be late on a slow link.
 
 use std::io;
 use std::net::SocketAddr;
 use std::thread::JoinHandle;
 
 use stint_tls::{BoundListener, Listener};
+use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use crate::limits::{ACCEPT_RETRY_DELAY, HANDSHAKES_MAX, PING_INTERVAL};
+use crate::limits::{ACCEPT_RETRY_DELAY, HANDSHAKES_MAX, PING_INTERVAL, PROBE_BYTES};
 
 /// A connection before its handshake.
 pub(crate) type RawStream = tokio_util::either::Either<TcpStream, Box<dyn stint_tls::Carrier>>;
@@ -83,8 +84,10 @@ async fn serve(listener: BoundListener, sender: &mpsc::Sender<Accepted>) -> io::
     }
 }
 
-async fn pass_on(stream: TcpStream, peer: SocketAddr, sender: mpsc::Sender<Accepted>) {
-    if !matches!(timeout(PING_INTERVAL, stream.peek(&mut [0])).await, Ok(Ok(0))) {
+async fn pass_on(mut stream: TcpStream, peer: SocketAddr, sender: mpsc::Sender<Accepted>) {
+    if matches!(timeout(PING_INTERVAL, stream.peek(&mut [0])).await, Ok(Ok(0))) {
+        drop(timeout(PING_INTERVAL, stream.write_all(&[0; PROBE_BYTES])).await);
+    } else {
         drop(sender.send(stream.into_std().map(|stream| (stream, peer))).await);
     }
 }

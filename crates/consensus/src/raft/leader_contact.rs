@@ -2,7 +2,7 @@
 //!
 //! Raft keeps reporting the last known leader, possibly this replica, however stale that is. With pre-vote, a
 //! replica in a minority partition never starts a new term that would clear it. After a timeout, this module
-//! therefore reports that there is no leader.
+//! therefore reports that there is no leader. It does so sooner if this replica is found to be cut off (`raft/reach.rs`).
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,10 +10,13 @@ use std::time::Duration;
 
 use openraft::{Instant as _, RaftMetrics};
 use stint_core::WorkerId;
+use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::config::Timing;
 use crate::limits::OUTAGE_TIMEOUT_FACTOR;
+use crate::raft::lag::Lag;
+use crate::raft::leader_link::LeaderLink;
 use crate::raft_types::Types;
 
 /// When this replica last received a leader's message, or became the leader.
@@ -21,19 +24,51 @@ pub(crate) struct LeaderContact {
     started: Instant,
     /// Milliseconds since `started`. Startup counts as contact, to allow time for an election.
     last_ms: AtomicU64,
+    /// When this replica was last found to be cut off, in the same unit. 0 means never.
+    cut_off_ms: AtomicU64,
+    cut_off: Notify,
+    pub(crate) link: LeaderLink,
+    pub(super) lag: Lag,
 }
 
 impl Default for LeaderContact {
     fn default() -> Self {
-        Self { started: Instant::now(), last_ms: AtomicU64::new(0) }
+        Self {
+            started: Instant::now(),
+            last_ms: AtomicU64::new(0),
+            cut_off_ms: AtomicU64::new(0),
+            cut_off: Notify::new(),
+            link: LeaderLink::default(),
+            lag: Lag::default(),
+        }
     }
 }
 
 impl LeaderContact {
     /// Records contact with a leader.
     pub(crate) fn record(&self) {
-        let now_ms = u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX);
-        self.last_ms.fetch_max(now_ms, Ordering::Relaxed);
+        self.last_ms.fetch_max(self.now_ms(), Ordering::Relaxed);
+    }
+
+    /// Reports an outage until the next contact, and interrupts the waiting requests.
+    pub(super) fn record_cut_off(&self) {
+        self.cut_off_ms.store(self.now_ms(), Ordering::Relaxed);
+        self.cut_off.notify_waiters();
+    }
+
+    /// Returns whether this replica was found to be cut off within its time without contact.
+    pub(super) fn is_cut_off(&self, quiet: Duration) -> bool {
+        let at_ms = self.cut_off_ms.load(Ordering::Relaxed);
+        at_ms > 0 && self.time_since(at_ms) < quiet
+    }
+
+    /// Awaits `work`, unless this replica is found to be cut off first.
+    pub(crate) async fn unless_cut_off<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            biased;
+            done = work => Some(done),
+            () = self.cut_off.notified() => None,
+        }
     }
 
     /// Returns the time since the last contact, or `None` if there was none since startup.
@@ -48,26 +83,38 @@ impl LeaderContact {
         timing: &Timing,
         metrics: &RaftMetrics<Types>,
     ) -> Option<LeaderOutage> {
-        let is_own = metrics.state.is_leader();
-        let mut duration = self.age();
-        if is_own {
-            if metrics.membership_config.membership().voter_ids().all(|voter| voter == us) {
-                return None;
-            }
-            let ack_age = metrics.last_quorum_acked.as_ref().map(|at| at.elapsed());
-            duration = ack_age.map_or(duration, |ack_age| ack_age.min(duration));
-        }
+        let (is_own, duration) = (metrics.state.is_leader(), self.quiet_for(us, metrics));
         let last = metrics.current_leader.and_then(WorkerId::new);
-        (duration >= limit(timing)).then_some(LeaderOutage { last, is_own, duration })
+        let is_outage = duration >= limit(timing) || self.is_cut_off(duration);
+        is_outage.then_some(LeaderOutage { last, is_own, duration })
+    }
+
+    /// Returns how long replica `us` has had no contact with a leader or, as the leader, with a majority.
+    pub(super) fn quiet_for(&self, us: u64, metrics: &RaftMetrics<Types>) -> Duration {
+        if !metrics.state.is_leader() {
+            return self.age();
+        }
+        if metrics.membership_config.membership().voter_ids().all(|voter| voter == us) {
+            return Duration::ZERO;
+        }
+        let ack_age = metrics.last_quorum_acked.as_ref().map(|at| at.elapsed());
+        ack_age.unwrap_or(Duration::MAX).min(self.age())
     }
 
     fn age(&self) -> Duration {
-        let last = Duration::from_millis(self.last_ms.load(Ordering::Relaxed));
-        self.started.elapsed().saturating_sub(last)
+        self.time_since(self.last_ms.load(Ordering::Relaxed))
+    }
+
+    fn time_since(&self, at_ms: u64) -> Duration {
+        self.started.elapsed().saturating_sub(Duration::from_millis(at_ms))
+    }
+
+    fn now_ms(&self) -> u64 {
+        u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 }
 
-/// A period without leader contact that is longer than an election takes, as seen by one replica.
+/// A period without leader contact that an election will not end, as seen by one replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LeaderOutage {
     /// The last known leader.
@@ -80,7 +127,7 @@ pub struct LeaderOutage {
 
 impl fmt::Display for LeaderOutage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let seconds = self.duration.as_secs();
+        let seconds = self.duration.as_secs().max(1);
         if self.is_own {
             return write!(
                 f,

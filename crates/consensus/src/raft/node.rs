@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::async_runtime::WatchReceiver as _;
@@ -13,7 +14,7 @@ use openraft::type_config::alias::WatchReceiverOf;
 use openraft::{Raft, RaftMetrics};
 use parking_lot::Mutex;
 use stint_core::{MemberRole, WorkerId};
-use stint_proto::log::v1 as pb;
+use stint_proto::peer::v1::AppendEntriesRequest;
 use stint_storage::Counter;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -152,10 +153,11 @@ impl Node {
                 return Err(error);
             }
             let left = end.saturating_duration_since(Instant::now());
-            match self.failure.interrupt(tokio::time::timeout(left, progress.changed())).await? {
-                Ok(Ok(())) => {}
-                Ok(Err(_)) => return Err(Error::ShuttingDown),
-                Err(_) => {
+            let changed = self.leader_contact.unless_cut_off(progress.changed());
+            match self.failure.interrupt(tokio::time::timeout(left, changed)).await? {
+                Ok(Some(Ok(()))) => {}
+                Ok(Some(Err(_))) => return Err(Error::ShuttingDown),
+                Ok(None) | Err(_) => {
                     return Err(Error::Unknown(format!(
                         "entry {index} is committed, but this replica is behind"
                     )));
@@ -170,19 +172,41 @@ impl Node {
         self.outage_in(&metrics)
     }
 
+    /// Returns the time without contact with a leader or, on the leader, with a majority.
+    pub(crate) fn quiet_for(&self) -> Duration {
+        self.leader_contact.quiet_for(self.id.get(), &self.metrics())
+    }
+
+    /// Returns how long a committed entry has been waiting to be applied, if this replica does not keep up.
+    pub(crate) fn behind_for(&self) -> Option<Duration> {
+        let applied = self.metrics().last_applied.map_or(0, |id| id.index);
+        self.leader_contact.lag.behind_for(applied)
+    }
+
     /// Records a message from the current leader. It counts even if a full or hung disk rejects its entries.
-    pub(crate) fn record_contact(&self, vote: Option<&pb::Vote>) {
-        let term = self.metrics().current_term;
+    pub(crate) fn record_contact(&self, message: &AppendEntriesRequest) {
+        let (term, applied) = {
+            let metrics = self.metrics();
+            (metrics.current_term, metrics.last_applied.map_or(0, |id| id.index))
+        };
         let is_current = |vote: Vote| vote.committed && vote.leader_id.term >= term;
-        if vote.map(vote_of).is_some_and(is_current) {
+        if message.vote.as_ref().map(vote_of).is_some_and(is_current) {
             self.leader_contact.record();
+            let committed = message.leader_commit.as_ref().map_or(0, |id| id.index);
+            self.leader_contact.lag.record(committed, applied);
         }
     }
 
-    /// Fails immediately during a leader outage.
-    pub(crate) fn require_leader(&self) -> Result<(), Error> {
-        match self.leader_outage() {
-            Some(outage) => Err(Error::NoLeader(outage.to_string())),
+    /// Fails if a request could only time out: during a leader outage, or while this replica is that far behind.
+    pub(crate) fn check_can_serve(&self) -> Result<(), Error> {
+        if let Some(outage) = self.leader_outage() {
+            return Err(Error::NoLeader(outage.to_string()));
+        }
+        match self.behind_for().filter(|lag| *lag >= self.timing.request) {
+            Some(lag) => Err(Error::Unavailable(format!(
+                "this replica is {} s behind its leader; ask another replica",
+                lag.as_secs()
+            ))),
             None => Ok(()),
         }
     }

@@ -23,6 +23,7 @@ pub(crate) async fn watch(node: Arc<Node>) {
             None => sleep(overdue(&node)).await,
             Some(_) if quiet < overdue(&node) => sleep(overdue(&node).saturating_sub(quiet)).await,
             Some(leader) => {
+                node.leader_contact.link.suspect();
                 if is_unanswered(&node, leader, role.term).await {
                     node.leader_streams.record_silence(role.term);
                 }
@@ -33,19 +34,26 @@ pub(crate) async fn watch(node: Arc<Node>) {
 }
 
 /// Returns the time without contact after which a follower probes. It is longer than a heartbeat's interval.
-fn overdue(node: &Node) -> Duration {
+pub(super) fn overdue(node: &Node) -> Duration {
     node.timing.election_min * 2 / 3
+}
+
+/// Returns the time that a probe of this peer may take because of its distance.
+pub(super) fn round_trips(node: &Node, peer: u64) -> Duration {
+    PROBE_ROUND_TRIPS * node.peer_table.report(peer).map_or_default(|it| it.round_trip)
+}
+
+/// Sleeps so that a stall of this process uses up only a part of the time.
+pub(super) async fn sleep_in_steps(time: Duration) {
+    for _ in 0..PROBE_STEPS {
+        sleep(time / PROBE_STEPS).await;
+    }
 }
 
 async fn is_unanswered(node: &Node, leader: u64, term: u64) -> bool {
     let Some((member, _)) = node.nodes().remove(&leader) else { return false };
-    let round_trip = node.peer_table.report(leader).map_or_default(|it| it.round_trip);
-    let (started, patience) = (Instant::now(), overdue(node) + PROBE_ROUND_TRIPS * round_trip);
-    let wait = async {
-        for _ in 0..PROBE_STEPS {
-            sleep(patience / PROBE_STEPS).await;
-        }
-    };
+    let (started, wait) =
+        (Instant::now(), sleep_in_steps(overdue(node) + round_trips(node, leader)));
     tokio::select! {
         biased;
         Ok(()) = node.peers.probe(leader, &member.peer_address) => false,
@@ -62,7 +70,8 @@ pub(crate) fn is_silent(node: &Node, term: u64) -> bool {
     since.is_some_and(|since| node.leader_contact.elapsed() >= Some(since.elapsed()))
 }
 
-/// Awaits a request to the current leader, unless that is found silent and a later term has begun.
+/// Awaits a request to the current leader, unless that is found silent and a later term has begun. A request that fails
+/// or is slow makes `raft/reach.rs` probe the link.
 pub(crate) async fn unless_replaced<T>(
     node: &Node,
     request: impl Future<Output = Result<T, tonic::Status>>,
@@ -72,9 +81,15 @@ pub(crate) async fn unless_replaced<T>(
         node.leader_streams.silence(term).await;
         drop(node.role.subscribe().wait_for(|role| role.term > term).await);
     };
+    let suspect = async {
+        sleep(overdue(node) / 2).await;
+        node.leader_contact.link.suspect();
+        std::future::pending().await
+    };
     tokio::select! {
         biased;
-        answer = request => answer,
+        answer = request => answer.inspect_err(|_| node.leader_contact.link.suspect()),
+        never = suspect => never,
         () = replaced => Err(tonic::Status::unavailable("it fell silent and was replaced")),
     }
 }

@@ -152,14 +152,23 @@ impl Requests {
         }
     }
 
-    /// Checks a local proposal. Only the leader rejects output on a full disk: a follower stores all other
-    /// workers' output anyway, and rejecting its own would only stall its runs.
+    /// Checks a local proposal. A follower leaves the disk to the leader: it stores what all other replicas propose
+    /// anyway, so rejecting its own would save nothing.
     pub(crate) fn check_space_to_propose(&self, command: &Command) -> Result<(), Error> {
-        if matches!(command, Command::AppendLines { .. }) && !self.node.is_leader() {
-            return self.check_space(SpaceClass::Essential);
-        }
         let class = SpaceClass::of(command, &self.node.applied.read().state);
-        self.check_space(class)
+        if self.node.is_leader() {
+            return self.check_space(class);
+        }
+        if let SpaceClass::Memory(source) = class {
+            self.check_memory_for(source)?;
+        }
+        self.check_space_to_follow()
+    }
+
+    /// Fails if this follower cannot store the leader's entries. The error sends a client to another replica.
+    pub(crate) fn check_space_to_follow(&self) -> Result<(), Error> {
+        self.check_space(SpaceClass::Essential)
+            .map_err(|error| Error::Unavailable(error.to_string()))
     }
 
     /// Fails if the disk is too full for new work.

@@ -171,7 +171,7 @@ impl Requests {
         let mut unknown = None;
         loop {
             let ready =
-                self.node.failure.current_error().map_or_else(|| self.node.require_leader(), Err);
+                self.node.failure.current_error().map_or_else(|| self.node.check_can_serve(), Err);
             if let Err(error) = ready {
                 return Err(with_uncertainty(unknown, error));
             }
@@ -367,7 +367,9 @@ impl Requests {
         let count = batch.len();
         let (commands, waiting): (Vec<_>, Vec<_>) =
             batch.into_iter().map(|forward| (forward.command, forward.answer)).unzip();
-        let mut outcomes = self.send_to_leader(commands).await;
+        let sent = self.node.leader_contact.unless_cut_off(self.send_to_leader(commands)).await;
+        let cut_off = || vec![Proposed::Unknown("this replica is cut off".to_owned()); count];
+        let mut outcomes = sent.unwrap_or_else(cut_off);
         outcomes.resize(count, Proposed::Unknown("the leader's answer is incomplete".to_owned()));
         for (waiting, outcome) in waiting.into_iter().zip(outcomes) {
             // The caller may have timed out.

@@ -59,11 +59,13 @@ impl Requests {
             if let Some(error) = self.node.failure.current_error() {
                 return Err(error);
             }
-            self.node.require_leader()?;
+            self.node.check_can_serve()?;
             let left = end.saturating_duration_since(Instant::now());
-            let reason = match tokio::time::timeout(left, self.read_index_once()).await {
-                Ok(Ok(index)) => return Ok(index),
-                Ok(Err(reason)) => reason,
+            let attempt = self.node.leader_contact.unless_cut_off(self.read_index_once());
+            let reason = match tokio::time::timeout(left, attempt).await {
+                Ok(Some(Ok(index))) => return Ok(index),
+                Ok(Some(Err(reason))) => reason,
+                Ok(None) => "this replica is cut off".to_owned(),
                 Err(_) => "the request timed out".to_owned(),
             };
             if Instant::now() + LEADER_RETRY_DELAY >= end {

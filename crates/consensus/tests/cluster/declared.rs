@@ -21,8 +21,8 @@ fn large(revision: u64) -> Command {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_large_proposal_has_a_longer_timeout() {
-    // A replica without a leader fails requests after five times `election_max`, which must not come first.
-    let (request, election_max) = (Duration::from_secs(1), Duration::from_secs(4));
+    // A replica that is cut off fails its requests after `election_max`, which must not come first.
+    let (request, election_max) = (Duration::from_secs(1), Duration::from_secs(5));
     let cluster = Cluster::with_relays(Timing { election_max, request, ..timing() }, SHORT).await;
     let follower = cluster.follower().await;
     let (replica, command) = (cluster.replica(follower), large(0));

@@ -14,7 +14,7 @@ use stint_test_replicas::{FakeWorker, LONG, exited, new_job, propose, read};
 use crate::harness::{Cluster, SHORT, timing};
 
 #[derive(Debug)]
-struct AdjustableSpace(AtomicU64);
+pub(crate) struct AdjustableSpace(pub(crate) AtomicU64);
 
 impl FreeSpace for AdjustableSpace {
     fn free_bytes(&self) -> u64 {

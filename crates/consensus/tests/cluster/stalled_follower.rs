@@ -1,15 +1,16 @@
 //! Tests that a follower with a full or hung disk does not make the leader retain its log until the leader's
-//! disk fills too.
+//! disk fills too, and costs its callers no error that another replica would not give.
 
 use std::io;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
 
-use stint_consensus::Replica;
-use stint_storage::{Disk, FileHook, FreeSpace};
-use stint_test_replicas::{FakeWorker, LONG, read, submit};
+use stint_consensus::{Error, Replica};
+use stint_storage::{Disk, FileHook, FreeSpace, NEW_WORK_FREE_BYTES};
+use stint_test_replicas::{FakeWorker, LONG, new_job, read, submit};
 
 use crate::harness::{Cluster, SHORT, timing, until};
+use crate::quotas::AdjustableSpace;
 
 /// A disk that a test can make full or hung.
 #[derive(Debug, Default)]
@@ -86,4 +87,29 @@ async fn a_stalled_follower_does_not_block_log_purging() {
         faulty.set_hanging(false);
         assert_replicated(cluster.replica(stuck)).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_follower_passes_submissions_on_while_it_can() {
+    let mut cluster = Cluster::start(timing(), SHORT).await;
+    let full = cluster.follower().await;
+    let space = Arc::new(AdjustableSpace(AtomicU64::new(NEW_WORK_FREE_BYTES - 1)));
+    let free_space: Arc<dyn FreeSpace> = Arc::<AdjustableSpace>::clone(&space);
+    cluster.stop(full).await;
+    // A replica would continue on this file, if it has had the time to create it.
+    drop(std::fs::remove_file(cluster.dir(full).join("reserve")));
+    cluster.nodes[full].disk = Disk { free_space: Some(free_space), ..Disk::default() };
+    cluster.start_one(full).await;
+    let replica = cluster.replica(full);
+    until("the follower to be ready", async || replica.check_ready().await.is_ok()).await;
+    FakeWorker::register(replica, LONG).await;
+
+    let job = submit(replica).await;
+    assert_eq!(read(replica, job).await.id, job);
+
+    space.0.store(0, Ordering::Relaxed);
+    let refused = replica.propose(new_job(replica).1).await;
+    assert!(matches!(refused, Err(Error::Unavailable(_))), "{refused:?}");
+    let reason = replica.check_ready().await.expect_err("the follower is not ready");
+    assert!(reason.starts_with("the disk is full"), "{reason}");
 }

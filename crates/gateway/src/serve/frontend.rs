@@ -13,7 +13,7 @@ use axum::Router;
 use axum::body::Body;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
-use http::{Method, Request, Response, header};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, Version, header};
 use hyper::body::{Body as HttpBody, Frame, Incoming, SizeHint};
 use stint_consensus::Replica;
 use stint_failpoint::failpoint;
@@ -104,6 +104,10 @@ impl Frontend {
         &self.config
     }
 
+    pub(crate) fn is_ready_now(&self) -> bool {
+        self.api.is_ready_now()
+    }
+
     pub(crate) fn connections(&self) -> Arc<Connections> {
         Arc::clone(&self.api.metrics.connections)
     }
@@ -119,7 +123,7 @@ impl Frontend {
         let (method, uri) = (request.method().clone(), request.uri().clone());
         let path = uri.path();
         let id = self.response_headers.id(request.headers());
-        let protocol = Protocol::of(request.headers());
+        let (protocol, version) = (Protocol::of(request.headers()), request.version());
         let permit = Arc::clone(&self.requests).try_acquire_owned().ok();
         let has_permit = permit.is_some() || path == ALIVE_PATH;
         let mut in_flight = activity.begin(permit);
@@ -179,11 +183,19 @@ impl Frontend {
         {
             in_flight = activity.begin_worker_stream();
         }
-        self.response_headers.put(id, response.headers_mut());
+        self.put_headers(id, version, response.headers_mut());
         if let Some(readable) = readable {
             readable.mark(response.headers_mut());
         }
         Ok(response.map(|body| Outbound { body, _in_flight: in_flight }))
+    }
+
+    fn put_headers(&self, id: HeaderValue, version: Version, headers: &mut HeaderMap) {
+        self.response_headers.put(id, headers);
+        if version == Version::HTTP_11 && !self.is_ready_now() {
+            // When the client reconnects, a balancer of connections can choose another replica.
+            headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
+        }
     }
 
     fn strip_prefix(&self, request: &mut Request<Incoming>) {

@@ -121,7 +121,8 @@ async fn accept(
         match accepted {
             Ok((stream, peer)) => match slots.admit(slot, peer.ip()) {
                 Ok(permit) => {
-                    let opened = open(stream, peer, tls.clone(), config.handshake_timeout);
+                    let tls = tls.as_ref().map(|tls| tls.with_readiness(frontend.is_ready_now()));
+                    let opened = open(stream, peer, tls, config.handshake_timeout);
                     // Box the handshake, so that a long-lived connection does not keep its kilobytes.
                     let (opened, frontend) = (Box::pin(opened), Arc::clone(&frontend));
                     connections.spawn(serve(opened, peer, permit, frontend, stopping.clone()));

@@ -8,7 +8,7 @@ use std::time::Duration;
 use rcgen::{CertificateParams, KeyPair};
 use stint_core::JobId;
 use stint_gateway::Config;
-use stint_tls::{Files, Server};
+use stint_tls::{Files, READY_NAME, Server};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};
@@ -35,8 +35,9 @@ impl Encrypted {
     pub(crate) async fn start(config: Config) -> Self {
         let dir = TempDir::new().expect("a temporary directory");
         let key = KeyPair::generate().expect("a key");
-        let params = CertificateParams::new(["localhost", "*.example.org"].map(str::to_owned))
-            .expect("a name");
+        let params =
+            CertificateParams::new(["localhost", "*.example.org", READY_NAME].map(str::to_owned))
+                .expect("a name");
         let own = params.self_signed(&key).expect("a certificate");
         let files =
             Files { certificate: dir.path().join("own.pem"), key: dir.path().join("own.key") };
@@ -92,6 +93,24 @@ async fn stalled_handshake_holds_a_slot_until_timeout() {
     assert!(encrypted.ask(HEALTH).await.starts_with("HTTP/1.1 200"));
     let end = with_timeout("the end", silent.read(&mut [0; 1])).await;
     assert!(matches!(end, Ok(0)), "{end:?}");
+    encrypted.house.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_a_ready_replica_accepts_the_ready_name() {
+    let encrypted = Encrypted::start(Config::default()).await;
+    let accepts = async || {
+        let name = ServerName::try_from(READY_NAME).expect("a name");
+        encrypted.connector.connect(name, encrypted.house.connect().await).await.is_ok()
+    };
+    until("the name to be accepted", async || accepts().await).await;
+
+    encrypted.house.leave();
+
+    assert!(!accepts().await, "a replica that is not ready has accepted the name");
+    // The answer is complete only because the replica also closes the connection.
+    let answer = encrypted.ask(b"GET /readyz HTTP/1.1\r\nHost: x\r\n\r\n").await;
+    assert!(answer.starts_with("HTTP/1.1 503") && answer.contains("connection: close"), "{answer}");
     encrypted.house.stop().await;
 }
 

@@ -14,9 +14,9 @@ use super::source::ConfigText;
 use super::text::ListenAddress;
 use crate::limits::{CERTIFICATE_LIFETIME, CERTIFICATE_LIFETIME_MAX, CERTIFICATE_LIFETIME_MIN};
 
-/// The names in every managed client-facing certificate: the name that all replicas share, and the local
+/// The names in every managed client-facing certificate: the names that all replicas share, and the local
 /// host.
-const COMMON_NAMES: [&str; 4] = ["stint", "localhost", "127.0.0.1", "::1"];
+const COMMON_NAMES: [&str; 5] = ["stint", stint_tls::READY_NAME, "localhost", "127.0.0.1", "::1"];
 
 /// The paths of a replica's TLS files, which are loaded at startup.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -22,6 +22,8 @@ from ._transport import Transport
 # Maps a request's cursor field to the field of the previous page that fills it.
 CURSORS = {"after": "next", "after_name": "next_name", "next": "next"}
 PROBE = "/grpc.health.v1.Health/Check"
+# The encoded response of a replica that is not ready.
+NOT_SERVING = b"\x08\x02"
 
 
 class Calls:
@@ -218,7 +220,9 @@ class Calls:
         probe = self._transport.start(replica, PROBE, b"", first.time_left(seconds))
         try:
             await self._wait_for_either(probe, first)
-            return probe.is_answered() and not first.future.done()
+            if first.future.done() or not probe.is_answered():
+                return False
+            return probe.error() is not None or probe.future.result() != NOT_SERVING
         finally:
             await self._transport.end(probe)
 

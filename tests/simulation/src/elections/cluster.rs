@@ -1,7 +1,7 @@
 //! Replicas without workers or gateways. Each keeps writing and reading, and panics if a read is stale.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -49,6 +49,9 @@ struct Load {
     /// The latest log time that a writer has seen.
     written: Option<Timestamp>,
     reads: u64,
+    /// The replicas that are ready, and those that fail requests without waiting for a leader.
+    ready: BTreeSet<Name>,
+    refusing: BTreeSet<Name>,
 }
 
 impl Cluster {
@@ -123,6 +126,19 @@ impl Cluster {
         self.trace.observations().firewall.rejected.insert((from.to_owned(), to.to_owned()));
     }
 
+    /// Drops the packets of the connections that one host opens to another.
+    pub(super) fn block(&self, from: &str, to: &str) {
+        self.trace.observations().firewall.dropped.insert((from.to_owned(), to.to_owned()));
+    }
+
+    pub(super) fn ready(&self) -> Vec<Name> {
+        self.load.borrow().ready.iter().copied().collect()
+    }
+
+    pub(super) fn refusing(&self) -> Vec<Name> {
+        self.load.borrow().refusing.iter().copied().collect()
+    }
+
     /// Stops the writers, and waits for their last entries to reach all logs.
     pub(super) fn pause_writes(&mut self) {
         self.load.borrow_mut().are_writes_paused = true;
@@ -149,9 +165,13 @@ impl Cluster {
     /// Sets the one-way latency of all links.
     pub(super) fn set_latency(&self, latency: Duration) {
         for name in self.disks.keys() {
-            for other in self.disks.keys().filter(|other| *other != name) {
-                self.sim.set_link_latency(*name, *other, latency);
-            }
+            self.set_latency_of(name, latency);
+        }
+    }
+
+    pub(super) fn set_latency_of(&self, name: &str, latency: Duration) {
+        for other in self.disks.keys().filter(|other| **other != name) {
+            self.sim.set_link_latency(name, *other, latency);
         }
     }
 
@@ -217,7 +237,7 @@ impl BareHost {
         };
         let replica = Replica::start(config, store).await?;
         let load = async {
-            tokio::join!(self.write(&replica), self.read(&replica), self.watch_term(&replica))
+            tokio::join!(self.write(&replica), self.read(&replica), self.watch_status(&replica))
         };
         tokio::select! {
             error = replica.failed() => Err(error.into()),
@@ -255,10 +275,17 @@ impl BareHost {
         }
     }
 
-    async fn watch_term(&self, replica: &Replica) {
+    async fn watch_status(&self, replica: &Replica) {
+        let mark = |names: &mut BTreeSet<Name>, is_member: bool| {
+            if is_member { names.insert(self.name) } else { names.remove(self.name) }
+        };
         loop {
-            let term = self.load.borrow().term.max(replica.status().term);
-            self.load.borrow_mut().term = term;
+            {
+                let (status, mut load) = (replica.status(), self.load.borrow_mut());
+                load.term = load.term.max(status.term);
+                mark(&mut load.ready, replica.check_ready_now().is_ok());
+                mark(&mut load.refusing, status.outage.is_some());
+            }
             sleep(PAUSE / 2).await;
         }
     }
