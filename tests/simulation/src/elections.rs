@@ -157,12 +157,14 @@ fn a_blocked_leader_is_replaced_in_a_second(
 
 fn a_far_slower_leader_is_replaced_in_a_second(cluster: &mut Cluster) {
     let (leader, followers) = cluster.settle();
+    let term = cluster.term();
     cluster.set_latency_of(leader, Duration::from_millis(250));
 
     let took = cluster.time_to_write_in_new_term();
 
     assert!(took < SECOND, "the failover took {took:?}");
-    assert_no_election(cluster, LONG);
+    cluster.run_for(LONG);
+    assert_eq!(cluster.term(), term + 1, "one election is enough");
     assert_eq!(cluster.ready(), followers);
 }
 
