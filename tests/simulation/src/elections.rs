@@ -34,10 +34,12 @@ pub(crate) fn run(seed: u64) {
     a_slow_leader_yields_to_fast_followers(&mut three);
     a_cut_off_follower_refuses_in_a_second(&mut three);
     a_follower_without_space_is_not_ready(&mut three);
-    a_blocked_leader_is_replaced_in_a_second(&mut three, Cluster::block);
     drop(three);
 
-    // A replica blames a leader only once in ten seconds.
+    // These need new clusters, because a replica blames only one leader in ten seconds.
+    for size in [3, 5] {
+        a_blocked_leader_is_replaced_in_a_second(&mut Cluster::start(seed, size), Cluster::block);
+    }
     a_blocked_leader_is_replaced_in_a_second(&mut Cluster::start(seed, 3), Cluster::reject);
     a_far_slower_leader_is_replaced_in_a_second(&mut Cluster::start(seed, 3));
     equally_slow_links_cause_no_election(&mut Cluster::start(seed, 3));
@@ -48,7 +50,6 @@ pub(crate) fn run(seed: u64) {
     a_minority_cannot_depose_the_leader(&mut five);
     a_silent_voter_does_not_delay_the_election(&mut five);
     a_silent_leader_is_replaced_in_half_a_second(&mut five);
-    a_blocked_leader_is_replaced_in_a_second(&mut five, Cluster::block);
 }
 
 /// Tries every way to block connections between three replicas, and some between five.
@@ -140,8 +141,6 @@ fn a_blocked_leader_is_replaced_in_a_second(
     block: fn(&Cluster, &str, &str),
 ) {
     let (leader, followers) = cluster.settle();
-    // The round trips of earlier faults would add to the wait.
-    cluster.run_for(2 * LONG);
     let term = cluster.term();
     for follower in &followers {
         block(cluster, follower, leader);

@@ -63,8 +63,13 @@ async fn check_link(node: &Node, role: Role) {
     }
     let Some(leader) = role.leader else { return };
     let Some(is_broken) = is_link_broken(node, leader).await else { return };
+    let is_new = link.broken_for().is_none();
     link.set_broken(is_broken);
-    if is_broken && reaches_majority(node, Some(leader)).await && link.blame(role.term) {
+    // A brief fault may have used up the blame on this same leader.
+    if is_broken
+        && reaches_majority(node, Some(leader)).await
+        && (link.blame(role.term) || is_new && link.is_at_fault(role.term))
+    {
         let leader = format!("{leader:012x}");
         tracing::warn!(leader, "the leader's peer port is blocked, or its link is slow");
         node.leader_streams.record_silence(role.term);
