@@ -82,7 +82,7 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          # Finds a faulty replica within 2 s. Load does not make the leader unready, so the service keeps an endpoint.
+          # Finds a faulty replica in about 2 s. Load does not make the leader unready, so the service keeps an endpoint.
           readinessProbe:
             httpGet: { path: /readyz, port: client, scheme: HTTPS }
             periodSeconds: 1
