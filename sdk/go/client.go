@@ -19,6 +19,7 @@ import (
 	"github.com/stint/stint/sdk/go/internal/methods"
 	"github.com/stint/stint/sdk/go/stintv0"
 	"google.golang.org/grpc"
+	health "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -98,12 +99,14 @@ func (c *Client) Invoke(ctx context.Context, method string, args, response any, 
 	return err
 }
 
-// probe detects a dead or frozen replica with a harmless call, before one that cannot be repeated.
+// probe detects a silent or unready replica, before a call that cannot be repeated. If none is ready, any will do.
 func probe(ctx context.Context, f *failover) error {
-	harmless := call{method: "/stint.v0.Tokens/GetCaller", request: &stintv0.GetCallerRequest{}}
-	err := f.race(ctx, shorter(attemptTimeout, time.Until(f.deadline)), 0, harmless, &stintv0.Caller{})
+	check, answer := call{method: "/grpc.health.v1.Health/Check", request: &health.HealthCheckRequest{}}, &health.HealthCheckResponse{}
+	err := f.race(ctx, shorter(attemptTimeout, time.Until(f.deadline)), 0, check, answer)
 	if failure, ok := err.(*attemptError); ok {
 		return &attemptError{reason: failure.reason}
+	} else if answer.Status == health.HealthCheckResponse_NOT_SERVING && f.attempts+1 < len(f.client.replicas) {
+		return &attemptError{reason: "not ready"}
 	}
 	return nil
 }

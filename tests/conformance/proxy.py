@@ -17,6 +17,8 @@ from google.rpc import error_details_pb2, status_pb2
 
 WRITES = {"SubmitJob", "SubmitJobs", "CancelJob", "RunCron"}
 STREAMS = {"GetJobLogs", "WaitJobs"}
+# The encoded response of gRPC's health service.
+NOT_SERVING = b"\x08\x02"
 # Longer than a client waits before it sends a copy.
 OVERDUE_SECONDS = 0.4
 
@@ -25,10 +27,11 @@ class Proxy(grpc.GenericRpcHandler):
     """Forwards calls to one replica.
 
     A `lossy` proxy drops the response to the first write of each kind, and breaks each stream after its first message.
-    A `leaderless` one slowly answers that a write had no effect, and stops. A `plain` one only counts the calls.
+    A `leaderless` one slowly answers that a write had no effect, and stops. An `unready` one says so in health
+    checks. A `plain` one only counts the calls.
     """
 
-    def __init__(self, replica: str, kind: Literal["lossy", "leaderless", "plain"]) -> None:
+    def __init__(self, replica: str, kind: Literal["lossy", "leaderless", "unready", "plain"]) -> None:
         self.calls: Counter[str] = Counter()
         self._kind = kind
         self._channel = grpc.secure_channel(
@@ -50,6 +53,9 @@ class Proxy(grpc.GenericRpcHandler):
         is_lost = self._kind == "lossy" and name in WRITES and self.calls[name] == 1
 
         def forward(request: bytes, context: grpc.ServicerContext) -> Iterator[bytes]:
+            if self._kind == "unready" and name == "Check":
+                yield NOT_SERVING
+                return
             if self._kind == "leaderless" and name in WRITES:
                 # A later attempt could be cut short by the timeout, and so really have an unknown outcome.
                 self._server.stop(TIMEOUT)

@@ -164,6 +164,17 @@ def unsent_copies(subject: Subject) -> None:
         raises(Failed, "^unreachable ", run, "submit", "flaky", "-")
 
 
+def unready_replicas(subject: Subject) -> None:
+    """A write without a key goes to a ready replica, or to any if none is ready."""
+    direct = subject.cluster.addresses[IDS[0]]
+    with closing(Proxy(direct, "unready")) as proxy:
+        for addresses, cancellations in [(f"{proxy.address},{direct}", 0), (proxy.address, 1)]:
+            id = subject.client.submit("noop", capacity={"missing": 1}).id
+            with subject.driver(STINT_ADDRESS=addresses) as run:
+                run("cancel", id)
+            equal((subject.client.job(id).status, proxy.calls["CancelJob"]), ("cancel", cancellations))
+
+
 def broken_streams(subject: Subject) -> None:
     direct = subject.cluster.addresses[IDS[0]]
     id, gate = subject.gated_job("broken")
@@ -411,6 +422,7 @@ def main() -> None:
     faulthandler.dump_traceback_later(5 * TIMEOUT, exit=True)
     commands = {name: shlex.split(command) for name, _, command in (each.partition("=") for each in sys.argv[3:])}
     checks = [results_and_refusals, credentials, lost_responses, unsent_copies, broken_streams, existing_job]
+    checks.append(unready_replicas)
     # The Python package tests its jobs itself, and the Rust client has no wrapper.
     of_jobs = {check: ["typescript", "go"] for check in (job_wrapper, inline_results, hooks)}
     of_jobs |= {check: ["typescript", "go", "rust"] for check in (retry_control, follow_ups)}

@@ -12,6 +12,7 @@ import {
   type MessageShape,
   toBinary,
 } from "@bufbuild/protobuf";
+import { EmptySchema, type Int32Value, Int32ValueSchema } from "@bufbuild/protobuf/wkt";
 import { InterruptedError, OutcomeUnknownError, RefusedError, UnreachableError } from "./errors.js";
 import { Failover, type Send } from "./failover.js";
 import { AttemptFailed } from "./failure.js";
@@ -24,6 +25,16 @@ import { type ClientOptions, resolveSettings } from "./settings.js";
 import { checkMessage } from "./shape.js";
 
 type WatchInit = MessageInitShape<typeof Events.method.watch.input>;
+
+/** gRPC's standard health check. These messages have the same encoding as its own. */
+const HEALTH_CHECK: DescMethodUnary<typeof EmptySchema, typeof Int32ValueSchema> = {
+  ...Tokens.method.getCaller,
+  parent: { ...Tokens, typeName: "grpc.health.v1.Health" },
+  name: "Check",
+  input: EmptySchema,
+  output: Int32ValueSchema,
+};
+const NOT_SERVING = 2;
 
 export interface CallOptions {
   /** Ends the call with the signal's reason, or with `OutcomeUnknownError` if a write may have been sent. */
@@ -209,14 +220,15 @@ function withKey<I extends DescMessage>(schema: I, init: MessageInitShape<I>): M
   return request;
 }
 
-/** Detects a dead replica with a harmless call, before one that cannot be repeated. */
+/** Detects a silent or unready replica, before a call that cannot be repeated. If none is ready, any will do. */
 async function probe(failover: Failover, signal: AbortSignal | undefined): Promise<void> {
   const timeoutMs = Math.min(failover.remainingMs, limits.ATTEMPT_TIMEOUT_MS);
-  const send: Send<unknown> = (replica, own) => replica.unary(Tokens.method.getCaller, {}, { ...own, timeoutMs });
-  await failover.race(send, 0).catch((error) => {
+  const send: Send<Int32Value> = (replica, own) => replica.unary(HEALTH_CHECK, {}, { ...own, timeoutMs });
+  const status = await failover.race(send, 0).catch((error) => {
     if (error instanceof AttemptFailed) throw new AttemptFailed(error.message, false, error.isPermanent);
   });
   if (signal?.aborted) throw new AttemptFailed("aborted");
+  if (status?.value === NOT_SERVING && failover.hasUntriedReplica) throw new AttemptFailed("not ready");
 }
 
 function pathOf(method: DescMethod): string {

@@ -42,6 +42,10 @@ export class Failover {
     return Math.ceil(this.#started + this.timeoutMs - performance.now());
   }
 
+  get hasUntriedReplica(): boolean {
+    return this.#attempts + 1 < this.cluster.replicas.length;
+  }
+
   /** Restarts the timeout, after a stream has worked. */
   reset(): void {
     this.#started = performance.now();

@@ -164,11 +164,13 @@ class Calls:
         self._last_good = failover.replica
 
     async def _probe(self, failover: Failover) -> None:
-        """Detects a dead replica with a harmless call, because grpcio does not say whether a failed one was sent."""
+        """Detects a silent or unready replica first, because grpcio does not say whether a failed call was sent."""
         seconds = min(limits.ATTEMPT_TIMEOUT, failover.remaining())
         try:
             with suppress(errors.Refused):
-                await self._race(failover, PROBE, b"", seconds, 0)
+                status = await self._race(failover, PROBE, b"", seconds, 0)
+                if status == NOT_SERVING and failover.has_untried_replica():
+                    raise AttemptFailed("not ready")
         except AttemptFailed as failure:
             raise AttemptFailed(str(failure), may_have_applied=False) from None
 

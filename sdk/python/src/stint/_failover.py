@@ -34,6 +34,9 @@ class Failover:
     def remaining(self) -> float:
         return self._started + self._timeout - time.monotonic()
 
+    def has_untried_replica(self) -> bool:
+        return len(self._failures) + 1 < len(self._replicas)
+
     def others(self) -> list[Replica]:
         """Returns the replicas for a copy of the call. A single address may be a proxy, which chooses another one."""
         index = self._replicas.index(self.replica)
