@@ -43,8 +43,13 @@ pub(crate) fn read(sources: &[InputFile], options: &Options) -> Result<Plan, Vec
     }?;
     // A user has one crontab on each host.
     let has_owner = options.host.is_some() && matches!(options.form, Some(Form::User(Some(_))));
-    if options.name.is_some() {
-        plan.scope.clone_from(&options.name);
+    if let Some(name) = &options.name {
+        // Without the prefix, the name of a user or file would select the set of that crontab.
+        plan.scope = Some(format!("named-{name}"));
+        plan.notes.push(
+            "If this crontab was imported without this --name before, remove that set, or its jobs run twice."
+                .to_owned(),
+        );
     } else if let ([source], None, false) = (sources, &options.input_name, has_owner) {
         record_input(&mut plan, &source.text);
     }

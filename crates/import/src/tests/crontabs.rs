@@ -160,10 +160,10 @@ fn only_an_input_without_identity_is_tagged() {
             "db1-kim-backup",
             0,
         ),
-        (cron, named.clone(), "db1-crontab-shop", "db1-shop-backup", 0),
+        (cron, named.clone(), "db1-crontab-named-shop", "db1-shop-backup", 0),
         (cron, file.clone(), "db1-crontab-shop", "db1-backup", 0),
         (anacron, on_db1, "db1-crontab-anacron", "db1-backup", 1),
-        (anacron, named, "db1-crontab-shop", "db1-shop-backup", 0),
+        (anacron, named, "db1-crontab-named-shop", "db1-shop-backup", 0),
         (anacron, file, "db1-crontab-anacron-shop", "db1-backup", 0),
     ] {
         let source = InputFile { text: entry.to_owned(), ..InputFile::default() };
