@@ -59,6 +59,12 @@ impl Node {
         matched.is_some_and(|id| id.index >= index)
     }
 
+    /// Returns whether the voter that would lead next has last reported enough disk space for new work.
+    pub(crate) fn next_leader_has_space(&self) -> bool {
+        let disk = self.next_leader().and_then(|id| self.peer_table.report(id)?.condition?.disk);
+        disk.is_some_and(|(free, _)| free >= stint_storage::NEW_WORK_FREE_BYTES)
+    }
+
     /// Returns the other voter with the highest matched index.
     fn next_leader(&self) -> Option<u64> {
         let us = self.id.get();

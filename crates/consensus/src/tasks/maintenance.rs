@@ -38,7 +38,9 @@ pub(crate) async fn run(requests: Arc<Requests>, retention: LogRetention) {
             tracing::warn!(slow, "log writes are stalled");
         }
         let is_slowest = disks.is_next_leader_faster(&requests.node);
-        if !is_recent && requests.node.is_leader() && (is_full || is_slowest) {
+        // A successor with space has no reason to pass leadership back.
+        let may_transfer = !is_recent || is_full && requests.node.next_leader_has_space();
+        if may_transfer && requests.node.is_leader() && (is_full || is_slowest) {
             tracing::warn!(is_full, "transferring leadership: the disk is full or slow");
             requests.node.hand_over().await;
             handed_over = Some(Instant::now());
