@@ -104,7 +104,7 @@ fn assert_fails_fast(
     // Alerts rely on this to detect a leader that has lost its majority.
     assert_eq!(metric(&metrics, "stint_raft_is_leader"), Some(0.0), "{metrics}");
     let silence = metric(&metrics, "stint_raft_leader_silence_seconds");
-    assert!(silence.is_some_and(|seconds| seconds > 0.5), "{metrics}");
+    assert!(silence.is_some_and(|seconds| seconds > 1.0), "{metrics}");
     // These requests would take the full timeout if they waited for a leader.
     let submission = r#"{"action":"noop"}"#;
     let path = format!("/api/v0/jobs/{job}");

@@ -32,15 +32,18 @@ pub(crate) fn run(seed: u64) {
     equally_slow_disks_cause_no_election(&mut three);
     a_hung_leader_yields_even_to_slow_followers(&mut three);
     a_slow_leader_yields_to_fast_followers(&mut three);
-    a_cut_off_follower_refuses_in_a_second(&mut three);
+    a_cut_off_follower_is_unready_in_a_second(&mut three);
     a_follower_without_space_is_not_ready(&mut three);
     drop(three);
 
-    // These need new clusters, because a replica blames only one leader in ten seconds.
+    // These need new clusters, because a replica blames only two leaders in ten seconds.
     for size in [3, 5] {
         a_blocked_leader_is_replaced_in_a_second(&mut Cluster::start(seed, size), Cluster::block);
     }
-    a_blocked_leader_is_replaced_in_a_second(&mut Cluster::start(seed, 3), Cluster::reject);
+    let mut twice = Cluster::start(seed, 3);
+    a_blocked_leader_is_replaced_in_a_second(&mut twice, Cluster::reject);
+    a_blocked_leader_is_replaced_in_a_second(&mut twice, Cluster::block);
+    drop(twice);
     a_far_slower_leader_is_replaced_in_a_second(&mut Cluster::start(seed, 3));
     equally_slow_links_cause_no_election(&mut Cluster::start(seed, 3));
 
@@ -173,7 +176,7 @@ fn equally_slow_links_cause_no_election(cluster: &mut Cluster) {
     assert_no_election(cluster, 3 * LONG);
 }
 
-fn a_cut_off_follower_refuses_in_a_second(cluster: &mut Cluster) {
+fn a_cut_off_follower_is_unready_in_a_second(cluster: &mut Cluster) {
     for can_call in [true, false] {
         let (leader, followers) = cluster.settle();
         let &[victim, other] = followers.as_slice() else { panic!("followers: {followers:?}") };
@@ -187,8 +190,11 @@ fn a_cut_off_follower_refuses_in_a_second(cluster: &mut Cluster) {
 
         assert_no_election(cluster, SECOND);
 
-        assert_eq!(cluster.refusing(), [victim]);
         assert_eq!(cluster.ready(), [leader.min(other), leader.max(other)]);
+        // Without any link, it cannot tell its own fault from a brief outage of the whole network.
+        assert_eq!(cluster.refusing().is_empty(), !can_call);
+        assert_no_election(cluster, SECOND);
+        assert_eq!(cluster.refusing(), [victim]);
     }
 }
 

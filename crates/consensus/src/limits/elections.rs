@@ -29,7 +29,7 @@ pub(crate) const PROBE_STEPS: u32 = 4;
 /// The size of the answer to a probe. It fits TCP's first window, and takes a second at 64 kbit/s.
 pub(crate) const PROBE_BYTES: usize = 8 * 1024;
 
-/// How often a follower may blame a leader for a broken link. If replication saturates every link, each leader is slow.
+/// The time in which a follower may blame two leaders for a broken link. If replication saturates every link, each leader is slow.
 pub(crate) const BLAME_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How long a replica may take to apply what its leader has committed, and still be ready.

@@ -26,6 +26,8 @@ pub(crate) struct LeaderContact {
     last_ms: AtomicU64,
     /// When this replica was last found to be cut off, in the same unit. 0 means never.
     cut_off_ms: AtomicU64,
+    /// When it last reached no majority, which may be a brief outage of the network.
+    isolated_ms: AtomicU64,
     cut_off: Notify,
     pub(crate) link: LeaderLink,
     pub(super) lag: Lag,
@@ -37,6 +39,7 @@ impl Default for LeaderContact {
             started: Instant::now(),
             last_ms: AtomicU64::new(0),
             cut_off_ms: AtomicU64::new(0),
+            isolated_ms: AtomicU64::new(0),
             cut_off: Notify::new(),
             link: LeaderLink::default(),
             lag: Lag::default(),
@@ -58,8 +61,22 @@ impl LeaderContact {
 
     /// Returns whether this replica was found to be cut off within its time without contact.
     pub(super) fn is_cut_off(&self, quiet: Duration) -> bool {
-        let at_ms = self.cut_off_ms.load(Ordering::Relaxed);
-        at_ms > 0 && self.time_since(at_ms) < quiet
+        self.is_within(&self.cut_off_ms, quiet)
+    }
+
+    /// Makes this replica unready until the next contact. Its requests keep waiting.
+    pub(super) fn record_isolated(&self) {
+        self.isolated_ms.store(self.now_ms(), Ordering::Relaxed);
+    }
+
+    /// Returns whether this replica has missed a majority within its time without contact.
+    pub(crate) fn is_isolated(&self, quiet: Duration) -> bool {
+        self.is_within(&self.isolated_ms, quiet)
+    }
+
+    fn is_within(&self, at_ms: &AtomicU64, time: Duration) -> bool {
+        let at_ms = at_ms.load(Ordering::Relaxed);
+        at_ms > 0 && self.time_since(at_ms) < time
     }
 
     /// Awaits `work`, unless this replica is found to be cut off first.

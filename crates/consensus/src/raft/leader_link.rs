@@ -22,6 +22,8 @@ struct Verdict {
     broken_since: Option<Instant>,
     /// The last term whose leader was the cause of a broken link, and when that was found.
     blamed: Option<(u64, Instant)>,
+    /// When the leader before that one was blamed.
+    earlier_blame: Option<Instant>,
     /// When another voter last proposed to replace the leader.
     asked_at: Option<Instant>,
 }
@@ -61,12 +63,14 @@ impl LeaderLink {
         *since = is_broken.then(|| since.unwrap_or_else(Instant::now));
     }
 
-    /// Blames the leader of this term, and returns true, unless a leader was blamed within [`BLAME_INTERVAL`].
+    /// Blames the leader of this term, and returns true, unless it or two others were blamed within [`BLAME_INTERVAL`].
     pub(super) fn blame(&self, term: u64) -> bool {
-        let blamed = &mut self.verdict.lock().blamed;
-        let is_due = blamed.is_none_or(|(_, at)| at.elapsed() >= BLAME_INTERVAL);
+        let mut verdict = self.verdict.lock();
+        let same = verdict.blamed.filter(|(of, _)| *of == term).map(|(_, at)| at);
+        let is_due = same.or(verdict.earlier_blame).is_none_or(|at| at.elapsed() >= BLAME_INTERVAL);
         if is_due {
-            *blamed = Some((term, Instant::now()));
+            verdict.earlier_blame = verdict.blamed.map(|(_, at)| at);
+            verdict.blamed = Some((term, Instant::now()));
         }
         is_due
     }

@@ -6,7 +6,7 @@
 //!   ready. If the other voters answer in half the time, the leader counts as gone for `members/early_election.rs`. The
 //!   followers replace it, because a transfer would wait for its log to cross the slow link.
 //! - This replica receives nothing from a leader, and no election will change that: another voter leads, or no majority
-//!   is in reach. It is cut off, and fails its requests without waiting for a leader.
+//!   has been in reach for a while. It is cut off, and fails its requests without waiting for a leader.
 
 use std::io;
 use std::pin::pin;
@@ -141,7 +141,12 @@ async fn is_left_out(node: &Node) -> bool {
     };
     let (is_another_leading, has_majority) =
         tokio::join!(biased; is_another_leading, reaches_majority(node, None));
-    (is_another_leading || !has_majority) && node.quiet_for() >= node.timing.election_max
+    let (quiet, lease) = (node.quiet_for(), node.timing.election_max);
+    if !has_majority && quiet >= lease {
+        node.leader_contact.record_isolated();
+    }
+    // Requests outlast a network outage of a second.
+    is_another_leading && quiet >= lease || !has_majority && quiet >= lease * 5 / 2
 }
 
 /// Returns whether another member leads, and a majority confirms that.

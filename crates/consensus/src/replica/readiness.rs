@@ -39,6 +39,9 @@ impl Replica {
         if node.quiet_for() >= 2 * node.timing.election_max {
             return Err("heartbeats are overdue".to_owned());
         }
+        if node.leader_contact.is_isolated(node.quiet_for()) {
+            return Err("a majority of the voters is out of reach".to_owned());
+        }
         if !node.is_leader() {
             if node.leader_contact.elapsed().is_none() {
                 return Err("no leader is known".to_owned());
