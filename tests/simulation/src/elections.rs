@@ -34,6 +34,7 @@ pub(crate) fn run(seed: u64) {
     a_slow_leader_yields_to_fast_followers(&mut three);
     a_cut_off_follower_is_unready_in_a_second(&mut three);
     a_follower_without_space_is_not_ready(&mut three);
+    a_full_leader_yields_each_time(&mut three);
     drop(three);
 
     // These need new clusters, because a replica blames only two leaders in ten seconds.
@@ -204,6 +205,20 @@ fn a_follower_without_space_is_not_ready(cluster: &mut Cluster) {
     cluster.disk(victim).set_free(Some(0));
     assert_no_election(cluster, LONG);
     assert_eq!(cluster.ready(), [leader.min(other), leader.max(other)]);
+}
+
+fn a_full_leader_yields_each_time(cluster: &mut Cluster) {
+    // One of three replicas leads twice.
+    for _ in 0..4 {
+        let (leader, _) = cluster.settle();
+        // The others report their free space every two seconds.
+        cluster.run_for(2 * SECOND);
+        cluster.disk(leader).set_free(Some(32 << 20));
+
+        let took = cluster.time_to_write_in_new_term();
+
+        assert!(took < SECOND, "the transfer took {took:?}");
+    }
 }
 
 fn a_silent_leader_is_replaced_in_half_a_second(cluster: &mut Cluster) {
