@@ -353,7 +353,10 @@ fn listed_periods_outlive_their_runs() {
     let expected = ["04T05 succeeded*", "03T12 succeeded*", "03T05 succeeded*", "02T05 failed*"];
     assert_eq!(describe_periods(&cluster, 20), expected);
 
-    reschedule_workflow(&cluster, "{ schedule = '0 2 * * *', paused = true }");
+    // Moving today's tick across the present would make it due, and add a skipped period.
+    let hour =
+        if jiff::Timestamp::now().to_zoned(jiff::tz::TimeZone::UTC).hour() < 5 { 7 } else { 2 };
+    reschedule_workflow(&cluster, &format!("{{ schedule = '0 {hour} * * *', paused = true }}"));
     assert_eq!(describe_periods(&cluster, 20), expected);
 
     reschedule_workflow(&cluster, "{ schedule = '0 5 * * *', paused = true }");
