@@ -355,7 +355,7 @@ fn listed_periods_outlive_their_runs() {
 
     // Moving today's tick across the present would make it due, and add a skipped period.
     let hour =
-        if jiff::Timestamp::now().to_zoned(jiff::tz::TimeZone::UTC).hour() < 5 { 7 } else { 2 };
+        if jiff::tz::Offset::UTC.to_datetime(jiff::Timestamp::now()).hour() < 5 { 7 } else { 2 };
     reschedule_workflow(&cluster, &format!("{{ schedule = '0 {hour} * * *', paused = true }}"));
     assert_eq!(describe_periods(&cluster, 20), expected);
 
