@@ -167,8 +167,8 @@ def a_jobs_forks_get_no_signal_handler(cluster: Cluster, client: Client) -> None
     declare(cluster, client, "signals", imports)
     for action, code in imports.items():
         plain = [sys.executable, "-c", "from imported import NAMES; print(NAMES['inspect_child']())"]
-        # A shell starts a background command with SIGINT ignored. A job does not inherit that.
-        plain[:0] = ["env", "--default-signal=INT"]
+        # A shell starts a background command with SIGINT ignored, and nohup with SIGHUP. A job inherits neither.
+        plain[:0] = ["env", "--default-signal=INT,HUP"]
         expected = subprocess.check_output(plain, cwd=Path(__file__).parent, env=ENVIRONMENT | {"ON_IMPORT": code})
         job = "result = inspect_child(); assert terminate_child() in (-15, 3)"
         equal(result(client, client.submit(action, {"code": job}).id), f"True {expected.decode().strip()}")
