@@ -19,10 +19,11 @@ import (
 	"github.com/stint/stint/sdk/go/internal/methods"
 	"github.com/stint/stint/sdk/go/stintv0"
 	"google.golang.org/grpc"
-	health "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/known/emptypb"
+	"google.golang.org/protobuf/types/known/wrapperspb"
 )
 
 // Client is a client for one cluster. It is safe for concurrent use.
@@ -101,11 +102,13 @@ func (c *Client) Invoke(ctx context.Context, method string, args, response any, 
 
 // probe detects a silent or unready replica, before a call that cannot be repeated. If none is ready, any will do.
 func probe(ctx context.Context, f *failover) error {
-	check, answer := call{method: "/grpc.health.v1.Health/Check", request: &health.HealthCheckRequest{}}, &health.HealthCheckResponse{}
+	// These messages have the encoding of the health service's own, which older versions of gRPC generate for another API.
+	const notServing = 2
+	check, answer := call{method: "/grpc.health.v1.Health/Check", request: &emptypb.Empty{}}, &wrapperspb.Int32Value{}
 	err := f.race(ctx, shorter(attemptTimeout, time.Until(f.deadline)), 0, check, answer)
 	if failure, ok := err.(*attemptError); ok {
 		return &attemptError{reason: failure.reason}
-	} else if answer.Status == health.HealthCheckResponse_NOT_SERVING && f.attempts+1 < len(f.client.replicas) {
+	} else if answer.Value == notServing && f.attempts+1 < len(f.client.replicas) {
 		return &attemptError{reason: "not ready"}
 	}
 	return nil
