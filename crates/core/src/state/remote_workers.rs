@@ -93,8 +93,8 @@ impl State {
         if let Some(worker) = self.workers.get(&id) {
             return worker.host();
         }
-        let former = self.remote_workers.former_hosts.iter().find(|(other, _)| *other == id);
-        former.map(|(_, host)| host.as_str())
+        let found = self.remote_workers.former_hosts.iter().find(|(other, _)| *other == id);
+        found.map(|(_, host)| host.as_str())
     }
 
     /// Returns all stored worker invitations, including expired and used ones.

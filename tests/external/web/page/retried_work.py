@@ -42,10 +42,10 @@ class Screen:
         self.__name__ = type(self).__name__
 
     @contextmanager
-    def opened(self, url: str, drawn: str) -> Iterator[None]:
+    def opened(self, url: str, selector: str) -> Iterator[None]:
         with self.turn:
             self.browser.go(url)
-            self.browser.find(drawn)
+            self.browser.find(selector)
             self.browser.js(WATCH)
             yield
             assert not (problems := self.browser.problems()), f"the console says {problems}"
