@@ -13,6 +13,7 @@ use crate::error::Error;
 use crate::limits::{GAPS_PER_READ_MAX, LINES_BYTES_MAX, LIST_LIVE_MAX};
 use crate::replica::Replica;
 use crate::requests::page::{JobPage, List, PageStart};
+use crate::requests::read::decoded;
 
 impl Replica {
     /// Reads an unfinished or finished job linearizably. A deleted job has the status `Deleted`.
@@ -24,6 +25,41 @@ impl Replica {
     /// Like [`Self::job`], but reads what this replica has applied so far.
     pub async fn applied_job(&self, id: JobId) -> Result<Option<Arc<Job>>, Error> {
         self.requests().applied_job(id).await
+    }
+
+    /// Reads those of the jobs that only history has, with one switch to a blocking thread. The result has a place for
+    /// each of the first `ids`, and ends once their records have `bytes_max`.
+    pub async fn read_ahead(
+        &self,
+        mut ids: Vec<Option<JobId>>,
+        bytes_max: usize,
+    ) -> Result<Vec<Option<Arc<Job>>>, Error> {
+        let node = &self.requests().node;
+        {
+            let view = node.applied.read();
+            for id in &mut ids {
+                id.take_if(|id| view.state.job(*id).is_some() || view.leaving.contains_key(id));
+            }
+        }
+        if ids.iter().all(Option::is_none) {
+            return Ok(vec![None; ids.len()]);
+        }
+        let state = node.applied.store().state.clone();
+        let read = node.blocking(move || {
+            let (mut jobs, mut bytes) = (Vec::new(), 0);
+            for id in ids {
+                let body = id.map(|id| state.get(&id.to_bytes())).transpose()?.flatten();
+                bytes += body.as_ref().map_or(0, Vec::len);
+                jobs.push(body.map(|body| decoded(&body)).transpose());
+                if bytes >= bytes_max {
+                    break;
+                }
+            }
+            Ok(jobs)
+        });
+        let jobs = read.await?;
+        let state = &node.applied.read().state;
+        jobs.into_iter().map(|job| Ok(job?.map(|job| state.job_from_history(job)))).collect()
     }
 
     /// Returns the retry that continues the work of a job, from what this replica has applied so far.

@@ -248,9 +248,12 @@ impl WaitReader {
             return Ok(batch);
         }
         let _slot = self.api.acquire_call_slot(&self.caller).await?;
-        for _ in 0..limits::WAIT_STEP {
+        let id_at = |at: &usize| self.awaited.get(*at).filter(|it| !it.is_reported)?.job;
+        let ids = self.unread.iter().take(limits::WAIT_STEP).map(id_at).collect();
+        let ahead = self.api.replica.read_ahead(ids, limits::WAIT_MESSAGE_BYTES).await;
+        for stored in ahead.map_err(ApiError::from_read_error)? {
             let Some(position) = self.unread.pop_front() else { break };
-            let Some(waited) = self.read(position).await? else { continue };
+            let Some(waited) = self.read(position, stored).await? else { continue };
             bytes += waited.job.as_ref().map_or(0, |view| variable_bytes(&view.job));
             batch.push(waited);
             if bytes >= limits::WAIT_MESSAGE_BYTES {
@@ -260,16 +263,23 @@ impl WaitReader {
         Ok(batch)
     }
 
-    /// Reads one job. Returns `None` if it is still awaited, or was reported before.
-    async fn read(&mut self, position: usize) -> Result<Option<Waited>, ApiError> {
+    /// Reads one job, unless it is the `stored` one. Returns `None` if it is still awaited, or was reported before.
+    async fn read(
+        &mut self,
+        position: usize,
+        stored: Option<Arc<Job>>,
+    ) -> Result<Option<Waited>, ApiError> {
         let (api, ticket) = (&self.api, Ticket { request: self.request, position });
         let Some(awaited) = self.awaited.get_mut(position).filter(|it| !it.is_reported) else {
             return Ok(None);
         };
-        let mut job = None;
+        // An earlier copy of this position may have moved on to a retry.
+        let mut job = stored.filter(|job| Some(job.id) == awaited.job);
         if let Some(id) = awaited.job {
-            api.waiters.register(id, ticket, self.signal.clone());
-            job = api.replica.applied_job(id).await.map_err(ApiError::from_read_error)?;
+            if job.is_none() {
+                api.waiters.register(id, ticket, self.signal.clone());
+                job = api.replica.applied_job(id).await.map_err(ApiError::from_read_error)?;
+            }
             if job.as_ref().is_some_and(|job| !job.is_finished()) {
                 awaited.by_run = api.run_waits.open(&self.caller, id);
                 return Ok(None);

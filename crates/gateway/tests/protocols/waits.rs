@@ -144,6 +144,31 @@ async fn stream_reports_thousands_of_jobs() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stream_reads_large_jobs_from_history_in_parts() {
+    let cluster = TestCluster::start().await;
+    cluster.register_worker(&[]).await;
+    let (mut ids, text) = (Vec::new(), "x".repeat(100_000));
+    // Their records fill the buffer of history twice.
+    for number in 0..13 {
+        let parameters = json!({"number": number.to_string(), "text": text});
+        let id =
+            cluster.submit(&json!({"action": "say", "parameters": parameters}).to_string()).await;
+        cluster.post(&format!("/api/v0/jobs/{id}/cancel"), "").await;
+        ids.push(id.to_string());
+    }
+    ids.insert(1, UNKNOWN.to_owned());
+    let mut messages = open(&cluster, ids.clone(), true).await;
+    let mut reported = Vec::new();
+    while let Some(jobs) = next(&mut messages).await {
+        assert!(jobs.iter().flat_map(|it| &it.job).count() <= 3, "{} jobs", jobs.len());
+        reported.extend(jobs.into_iter().map(|it| (it.id, it.job.map(|job| job.id))));
+    }
+    let expected = ids.into_iter().map(|id| (id.clone(), (id != UNKNOWN).then_some(id)));
+    assert_eq!(reported, expected.collect::<Vec<_>>());
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invalid_ids_are_refused() {
     let cluster = TestCluster::start().await;
     for (ids, field) in [
