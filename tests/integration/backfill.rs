@@ -373,6 +373,18 @@ fn listed_periods_outlive_their_runs() {
 
 #[cfg(all_tests)]
 #[test]
+fn a_run_between_ticks_settles_no_failed_period() {
+    let cluster = declare("@daily", "", "[ $STINT_SCHEDULED_DATE != 2020-01-02 ]");
+    cluster.stint(&["cron", "run", "export", "--at", "2020-01-02", "--follow"]).assert_code(1);
+
+    cluster.stint_ok(&["cron", "run", "export", "--at", "2020-01-03T12:00:00Z", "--follow"]);
+
+    let metrics = cluster.get(0, "/metrics").unwrap().body;
+    assert!(metrics.contains("stint_jobs_unresolved{action=\"export\"} 1"), "{metrics}");
+}
+
+#[cfg(all_tests)]
+#[test]
 fn retries_of_an_old_period_do_not_hide_a_newer_run() {
     let cluster = declare_workflow("{ schedule = '@daily', paused = true }");
     run_workflow_at(&cluster, "2020-01-03");

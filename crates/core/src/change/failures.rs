@@ -192,10 +192,15 @@ fn settle_schedule(state: &mut State, job: &Job) {
 /// next tick.
 fn leaves_earlier_periods(state: &State, job: &Job, start: Timestamp) -> bool {
     let Some(cron) = state.cron_of(job) else { return false };
+    let has_failed = || state.unresolved_since(cron).is_some_and(|since| since < start);
     match cron.history.periods.kind {
         Some(CronKind::Periods | CronKind::Dates) => true,
-        Some(CronKind::Latest) => state.unresolved_since(cron).is_some_and(|since| since < start),
-        None => job.period().is_some() && !state.level.replays(OldRule::SuccessesSettleAllPeriods),
+        Some(CronKind::Latest) => has_failed(),
+        // The leader may state the kind as late as the first tick, and no kind lets a job without a period settle one.
+        None if job.period().is_none() => {
+            state.level.supports(Feature::PeriodOutcomes) && has_failed()
+        }
+        None => !state.level.replays(OldRule::SuccessesSettleAllPeriods),
     }
 }
 
