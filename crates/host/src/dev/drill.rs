@@ -142,13 +142,11 @@ impl LocalCluster {
             }
             Fault::Partition => {
                 drill.announce(&leader, &format!("PARTITION the leader, {leader}, from its peers"));
-                self.isolated
-                    .send_replace(replica.live_pid().map(|pid| Cut { pid, can_call: false }));
+                self.isolated.send_replace(replica.live_pid().map(|pid| Cut::new(pid, false)));
             }
             Fault::OneWay => {
                 drill.announce(&leader, &format!("BLOCK the peer port of the leader, {leader}"));
-                self.isolated
-                    .send_replace(replica.live_pid().map(|pid| Cut { pid, can_call: true }));
+                self.isolated.send_replace(replica.live_pid().map(|pid| Cut::new(pid, true)));
             }
         }
         // A replica that can still call its peers need not lose its lease.

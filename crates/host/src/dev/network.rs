@@ -5,12 +5,13 @@
 
 use std::io;
 use std::pin::pin;
+use std::sync::Arc;
 
 use anyhow::Context as _;
 use stint_console::sockets::{self, Socket};
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::watch;
+use tokio::sync::{OnceCell, watch};
 use tokio::task::{JoinSet, spawn_blocking};
 
 use super::plan::ReplicaLayout;
@@ -18,11 +19,29 @@ use super::plan::ReplicaLayout;
 /// The process that is cut off from its peers, if any.
 pub(super) type Isolated = watch::Sender<Option<Cut>>;
 
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub(super) struct Cut {
-    pub(super) pid: i32,
+    pid: i32,
     /// Whether the connections that it opens still work.
-    pub(super) can_call: bool,
+    can_call: bool,
+    /// Its sockets at the start. Healthy connections pause while they are read, so they share one reading.
+    sockets: Arc<OnceCell<Vec<Socket>>>,
+}
+
+impl Cut {
+    pub(super) fn new(pid: i32, can_call: bool) -> Self {
+        Self { pid, can_call, sockets: Arc::default() }
+    }
+
+    /// Returns whether this stalls a connection. `is_new` means that it may have been opened after the start.
+    async fn stalls(&self, caller: Socket, listener: Socket, is_new: bool) -> io::Result<bool> {
+        let pid = self.pid;
+        let read = || async move { spawn_blocking(move || sockets::of_process(pid)).await? };
+        let first = self.sockets.get_or_try_init(read).await?;
+        Ok(first.contains(&listener)
+            || !self.can_call
+                && (first.contains(&caller) || is_new && read().await?.contains(&caller)))
+    }
 }
 
 /// Forwards connections from a replica's advertised peer address, until the returned task is dropped.
@@ -54,19 +73,17 @@ async fn forward(
     let mut target = TcpStream::connect(target).await?;
     source.set_nodelay(true)?;
     target.set_nodelay(true)?;
-    let ends = [
-        Socket { local: source.peer_addr()?, remote: Some(source.local_addr()?) },
-        Socket { local: target.peer_addr()?, remote: None },
-    ];
+    let caller = Socket { local: source.peer_addr()?, remote: Some(source.local_addr()?) };
+    let listener = Socket { local: target.peer_addr()?, remote: None };
     let mut copying = pin!(copy_bidirectional(&mut source, &mut target));
+    let mut is_new = true;
     loop {
-        let cut = *isolated.borrow_and_update();
-        let own = match cut {
-            Some(Cut { pid, .. }) => spawn_blocking(move || sockets::of_process(pid)).await??,
-            None => Vec::new(),
+        let cut = isolated.borrow_and_update().clone();
+        let is_cut = match cut {
+            Some(cut) => cut.stalls(caller, listener, is_new).await?,
+            None => false,
         };
-        let can_call = cut.is_some_and(|cut| cut.can_call);
-        let is_cut = ends.iter().skip(usize::from(can_call)).any(|end| own.contains(end));
+        is_new = false;
         tokio::select! {
             copied = &mut copying, if !is_cut => return copied.map(drop),
             changed = isolated.changed() => changed.map_err(io::Error::other)?,
