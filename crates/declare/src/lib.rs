@@ -52,3 +52,6 @@ pub const ISOLATION_LABEL: &str = "stint.isolation";
 
 /// The start of the tag with which `stint import` records an input that has no name. A hash of that input follows.
 pub const INPUT_TAG_PREFIX: &str = "unnamed-input.";
+
+/// Like [`INPUT_TAG_PREFIX`], for a crontab that has a path or a name. A hash of that follows.
+pub const ORIGIN_TAG_PREFIX: &str = "imported-from.";

@@ -105,9 +105,35 @@ fn a_piped_crontab_replaces_or_doubles_nothing_silently() {
     let longer = import(&format!("{shop}0 4 1 1 * root /no/more\n"), &[]);
     apply(&longer, &[]).assert_code(0);
     apply(&longer.replace("/no/more", "/no/edited"), &[]).assert_code(0);
-    apply(&import(&billing, &["--name", "billing"]), &[]).assert_code(0);
+    let named = import(&billing, &["--name", "billing"]);
+    let doubled = apply(&named, &[]).assert_code(1);
+    assert!(doubled.err.contains("same times as db1-tidy"), "{doubled:?}");
+    assert!(!doubled.err.contains("db1-backup"), "{doubled:?}");
+    apply(&named, &["--keep"]).assert_code(0);
+    apply(&named, &[]).assert_code(0);
     assert_eq!(export().matches("/backup").count(), 2);
     apply(&import(renamed, &[]), &["--prune"]).assert_code(0);
     let after = export();
     assert!(after.contains("/no/billing/backup") && !after.contains("/no/shop"), "{after}");
+}
+
+#[cfg(all_tests)]
+#[test]
+fn files_of_one_name_do_not_replace_each_other() {
+    let cluster = Cluster::start(&Options::one_replica());
+    let dir = tempfile::tempdir().expect("I/O error");
+    let apply = |name: &str, text: &str, flags: &[&str]| {
+        let import = ["import", "crontab", &write(dir.path(), name, text), "--host", "db1"];
+        let file = write(dir.path(), "jobs.toml", &stint(&import).assert_code(0).out);
+        cluster.stint(&[&["apply", file.as_str()], flags].concat())
+    };
+    apply("shop/jobs.cron", "0 1 1 1 * /no/shop/backup\n", &[]).assert_code(0);
+    apply("shop/jobs.cron", "0 2 1 1 * /no/shop/backup\n", &[]).assert_code(0);
+
+    let other = "0 2 1 1 * /no/billing/backup\n";
+    let refused = apply("billing/jobs.cron", other, &[]).assert_code(1);
+
+    assert!(refused.err.contains("--name"), "{refused:?}");
+    assert!(cluster.stint_ok(&["export"]).out.contains("/no/shop/backup"));
+    apply("billing/jobs.cron", other, &["--prune"]).assert_code(0);
 }

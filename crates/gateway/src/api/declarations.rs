@@ -20,6 +20,7 @@ mod affected;
 mod collisions;
 mod current;
 mod guard;
+mod imports;
 mod leftovers;
 mod manual;
 mod ownership;
@@ -31,7 +32,6 @@ mod renames;
 mod reuse;
 mod revisions;
 mod sets;
-mod unnamed;
 
 use current::CurrentDeclarations;
 use ownership::Request;
@@ -283,7 +283,7 @@ fn checked_plan(
     }
     let wanted = &*checked.wanted;
     let previous = current.baseline_for(wanted, prune)?;
-    unnamed::check(&previous, wanted, request)?;
+    imports::check(current, &previous, wanted, request)?;
     references::check(current, &previous, wanted, request)?;
     let mut plan = Plan::new(current, &previous, wanted, prune, &renames, now)?;
     let kept = leftovers::kept(current, &previous, wanted, prune)?;

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stint_declare::INPUT_TAG_PREFIX;
+use stint_declare::{INPUT_TAG_PREFIX, ORIGIN_TAG_PREFIX};
 
 use crate::limits::ENVIRONMENT_BYTES_MAX;
 use crate::names::{self, Names};
@@ -41,34 +41,46 @@ pub(crate) fn read(sources: &[InputFile], options: &Options) -> Result<Plan, Vec
         }
         _ => read_tables(sources, options),
     }?;
-    // A user has one crontab on each host.
-    let has_owner = options.host.is_some() && matches!(options.form, Some(Form::User(Some(_))));
     if let Some(name) = &options.name {
         // Without the prefix, the name of a user or file would select the set of that crontab.
         plan.scope = Some(format!("named-{name}"));
-        plan.notes.push(
-            "If this crontab was imported without this --name before, remove that set, or its jobs run twice."
-                .to_owned(),
-        );
-    } else if let ([source], None, false) = (sources, &options.input_name, has_owner) {
-        record_input(&mut plan, &source.text);
+        tag(&mut plan, ORIGIN_TAG_PREFIX, name);
+    } else if let Some(source) = sources.first() {
+        record_input(&mut plan, source, options);
     }
     Ok(plan)
 }
 
-/// Tags the actions with a hash of the input, so that `stint apply` does not let another input replace them silently.
-fn record_input(plan: &mut Plan, text: &str) {
-    let lines = text.lines().filter(|line| !line.trim_start().starts_with('#'));
-    let words: Vec<_> = lines.flat_map(str::split_whitespace).collect();
-    let tag = format!("{INPUT_TAG_PREFIX}{:08x}", names::hash(&words.join(" ")));
-    for action in plan.actions_mut() {
-        action.keys.set("tags", Value::Words(vec![tag.clone()]));
+/// Tags the actions with their input, so that `stint apply` does not let another input replace them silently.
+fn record_input(plan: &mut Plan, source: &InputFile, options: &Options) {
+    // A user has one crontab on each host.
+    let has_owner = matches!(options.form, Some(Form::User(Some(_))));
+    if options.host.is_some() && has_owner {
+        return;
     }
+    if options.input_name.is_some() {
+        // A source has a name if the input is its directory.
+        if let Some(path) = &source.path {
+            let input = path.strip_suffix(source.name.as_deref().unwrap_or_default());
+            tag(plan, ORIGIN_TAG_PREFIX, input.unwrap_or(path));
+        }
+        return;
+    }
+    let lines = source.text.lines().filter(|line| !line.trim_start().starts_with('#'));
+    let words: Vec<_> = lines.flat_map(str::split_whitespace).collect();
+    tag(plan, INPUT_TAG_PREFIX, &words.join(" "));
     plan.notes.push(
         "The input has no name. Use --name to import several crontabs. To replace an earlier import, apply with \
          --prune."
             .to_owned(),
     );
+}
+
+fn tag(plan: &mut Plan, prefix: &str, identity: &str) {
+    let tag = format!("{prefix}{:08x}", names::hash(identity));
+    for action in plan.actions_mut() {
+        action.keys.set("tags", Value::Words(vec![tag.clone()]));
+    }
 }
 
 fn read_tables(sources: &[InputFile], options: &Options) -> Result<Plan, Vec<String>> {

@@ -144,7 +144,7 @@ fn an_anacrontab_makes_up_for_missed_runs() {
 }
 
 #[test]
-fn only_an_input_without_identity_is_tagged() {
+fn an_input_without_an_owner_is_tagged() {
     let text = |text: &str| Some(text.to_owned());
     let on_db1 = Options { host: text("db1"), ..Options::default() };
     let named = Options { name: text("shop"), ..on_db1.clone() };
@@ -160,10 +160,10 @@ fn only_an_input_without_identity_is_tagged() {
             "db1-kim-backup",
             0,
         ),
-        (cron, named.clone(), "db1-crontab-named-shop", "db1-shop-backup", 0),
+        (cron, named.clone(), "db1-crontab-named-shop", "db1-shop-backup", 1),
         (cron, file.clone(), "db1-crontab-shop", "db1-backup", 0),
         (anacron, on_db1, "db1-crontab-anacron", "db1-backup", 1),
-        (anacron, named, "db1-crontab-named-shop", "db1-shop-backup", 0),
+        (anacron, named, "db1-crontab-named-shop", "db1-shop-backup", 1),
         (anacron, file, "db1-crontab-anacron-shop", "db1-backup", 0),
     ] {
         let source = InputFile { text: entry.to_owned(), ..InputFile::default() };

@@ -23,7 +23,7 @@ pub(super) struct CurrentDeclarations {
     pub(super) revision: u64,
     pub(super) now: Timestamp,
     actions: Vec<Arc<DeclaredAction>>,
-    crons: Vec<Arc<Cron>>,
+    pub(super) crons: Vec<Arc<Cron>>,
     /// The crons with what a change of their schedule has to know.
     pub(super) replaced: BTreeMap<CronId, Replaced>,
     configs: Vec<Arc<ActionConfig>>,

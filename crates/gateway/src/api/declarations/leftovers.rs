@@ -8,8 +8,8 @@ use stint_declare::{File, Subject};
 
 use super::Prune;
 use super::current::CurrentDeclarations;
+use super::imports::{ADVICE, input_of};
 use super::plan::subject;
-use super::unnamed::{ADVICE, input_of};
 use crate::api::ApiError;
 
 /// The most declarations that one message names.
@@ -53,8 +53,8 @@ pub(super) fn undecided(kept: &File, wanted: &File, prune: &Prune) -> Option<Str
         return None;
     }
     let actions: BTreeSet<_> = kept.schedules.iter().map(|it| &it.action).collect();
-    let is_unnamed = wanted.actions.values().any(|it| input_of(it).is_some());
-    let advice = if is_unnamed { format!(". {ADVICE}") } else { String::new() };
+    let is_imported = wanted.actions.values().any(|it| input_of(it).is_some());
+    let advice = if is_imported { format!(". {ADVICE}") } else { String::new() };
     Some(format!(
         "the set \"{}\" has scheduled actions that the file lacks: {}; remove them with --prune, or leave them with \
          --keep (prune and keep in the API){advice}",
