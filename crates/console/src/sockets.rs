@@ -1,5 +1,6 @@
 //! Reads the open files and TCP sockets of a local process from `/proc`.
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::{fs, io};
@@ -21,14 +22,15 @@ pub fn open_files(pid: i32) -> io::Result<Vec<PathBuf>> {
 /// Returns the TCP sockets that a process has open.
 pub fn of_process(pid: i32) -> io::Result<Vec<Socket>> {
     let files = open_files(pid)?;
+    let inodes =
+        files.iter().filter_map(|it| it.to_str()?.strip_prefix("socket:[")?.strip_suffix(']'));
+    let inodes: BTreeSet<_> = inodes.collect();
     let table = fs::read_to_string(format!("/proc/{pid}/net/tcp"))?
         + &fs::read_to_string(format!("/proc/{pid}/net/tcp6")).unwrap_or_default();
     let sockets = table.lines().filter_map(|line| {
-        let fields: Vec<_> = line.split_whitespace().collect();
-        let [_, local, remote, _, _, _, _, _, _, inode, ..] = *fields else { return None };
-        if !files.contains(&format!("socket:[{inode}]").into()) {
-            return None;
-        }
+        let mut fields = line.split_ascii_whitespace();
+        let (local, remote) = (fields.nth(1)?, fields.next()?);
+        inodes.get(fields.nth(6)?)?;
         Some(Socket { local: parse(local)?, remote: parse(remote).filter(|it| it.port() != 0) })
     });
     Ok(sockets.collect())

@@ -6,12 +6,13 @@
 use std::io;
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Instant;
 
 use anyhow::Context as _;
 use stint_console::sockets::{self, Socket};
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OnceCell, watch};
+use tokio::sync::{Mutex, watch};
 use tokio::task::{JoinSet, spawn_blocking};
 
 use super::plan::ReplicaLayout;
@@ -24,8 +25,8 @@ pub(super) struct Cut {
     pid: i32,
     /// Whether the connections that it opens still work.
     can_call: bool,
-    /// Its sockets at the start. Healthy connections pause while they are read, so they share one reading.
-    sockets: Arc<OnceCell<Vec<Socket>>>,
+    /// Its sockets, and when their reading began. A healthy connection pauses meanwhile, so all that wait share one.
+    sockets: Arc<Mutex<(Option<Instant>, Vec<Socket>)>>,
 }
 
 impl Cut {
@@ -33,14 +34,14 @@ impl Cut {
         Self { pid, can_call, sockets: Arc::default() }
     }
 
-    /// Returns whether this stalls a connection. `is_new` means that it may have been opened after the start.
-    async fn stalls(&self, caller: Socket, listener: Socket, is_new: bool) -> io::Result<bool> {
-        let pid = self.pid;
-        let read = || async move { spawn_blocking(move || sockets::of_process(pid)).await? };
-        let first = self.sockets.get_or_try_init(read).await?;
-        Ok(first.contains(&listener)
-            || !self.can_call
-                && (first.contains(&caller) || is_new && read().await?.contains(&caller)))
+    /// Returns whether this stalls the connection between these sockets.
+    async fn stalls(&self, caller: Socket, listener: Socket, opened: Instant) -> io::Result<bool> {
+        let (pid, (read_at, own)) = (self.pid, &mut *self.sockets.lock().await);
+        if read_at.is_none_or(|at| at < opened && !self.can_call) {
+            *read_at = Some(Instant::now());
+            *own = spawn_blocking(move || sockets::of_process(pid)).await??;
+        }
+        Ok(own.contains(&listener) || !self.can_call && own.contains(&caller))
     }
 }
 
@@ -70,20 +71,19 @@ async fn forward(
     target: String,
     mut isolated: watch::Receiver<Option<Cut>>,
 ) -> io::Result<()> {
+    let opened = Instant::now();
     let mut target = TcpStream::connect(target).await?;
     source.set_nodelay(true)?;
     target.set_nodelay(true)?;
     let caller = Socket { local: source.peer_addr()?, remote: Some(source.local_addr()?) };
     let listener = Socket { local: target.peer_addr()?, remote: None };
     let mut copying = pin!(copy_bidirectional(&mut source, &mut target));
-    let mut is_new = true;
     loop {
         let cut = isolated.borrow_and_update().clone();
         let is_cut = match cut {
-            Some(cut) => cut.stalls(caller, listener, is_new).await?,
+            Some(cut) => cut.stalls(caller, listener, opened).await?,
             None => false,
         };
-        is_new = false;
         tokio::select! {
             copied = &mut copying, if !is_cut => return copied.map(drop),
             changed = isolated.changed() => changed.map_err(io::Error::other)?,
