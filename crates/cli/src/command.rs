@@ -38,6 +38,7 @@ pub(crate) mod status;
 pub(crate) mod team;
 pub(crate) mod token;
 pub(crate) mod top;
+pub(crate) mod upgrade;
 pub(crate) mod watch;
 pub(crate) mod worker;
 

@@ -69,8 +69,8 @@ pub fn run(global: &Global, command: Command, checks: ReplicaChecks) -> anyhow::
         }
         Command::Completion { words, .. } => block_on(command::manual::action_names(&words))?,
         Command::Man(args) => command::manual::man(&args),
+        Command::Upgrade(_) => block_on(command::upgrade::check(&caller()?))?,
         Command::Serve(_)
-        | Command::Upgrade(_)
         | Command::Init(_)
         | Command::Config(_)
         | Command::Dev(_)

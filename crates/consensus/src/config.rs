@@ -35,6 +35,8 @@ pub struct Config {
     pub timing: Timing,
     /// Checkpoint and log retention thresholds.
     pub retention: LogRetention,
+    /// Whether the cluster's feature level must stay, until [`crate::Replica::hold_level`] says otherwise.
+    pub holds_level: bool,
 }
 
 /// When to write a checkpoint, and how much of the log to retain after it.

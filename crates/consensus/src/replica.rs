@@ -9,6 +9,7 @@ pub(crate) mod compaction;
 pub(crate) mod count;
 mod job_status;
 mod jobs;
+mod level;
 mod past_ticks;
 mod quotas;
 mod readiness;
@@ -171,6 +172,7 @@ impl Replica {
         });
         let (requests, forward_queue, read_queues) = Requests::new(node, config.memory);
         let group = Arc::new(Group::new(requests, config.cluster, addresses, &store_log)?);
+        group.hold_level(config.holds_level);
         let (door, tls) =
             (Door::open(config.peer_listener).map_err(Error::failed)?, config.peer_tls);
         let mut running = spawn(&group, door, tls, config.retention, forward_queue, read_queues);

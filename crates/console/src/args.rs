@@ -74,7 +74,7 @@ impl Cli {
                 Command::Serve(_)
                     | Command::Login(_)
                     | Command::Context(_)
-                    | Command::Upgrade(_)
+                    | Command::Upgrade(Upgrade { check: false, .. })
                     | Command::Init(_)
                     | Command::Dev(_)
                     | Command::Config(_)
@@ -479,6 +479,10 @@ pub struct Upgrade {
     /// The process ID of `stint serve` or `stint worker run`.
     #[arg(long, value_name = "PID")]
     pub pid: Option<u32>,
+    /// Change nothing, and list the actions, schedules and workers of the cluster that an upgrade to this
+    /// program affects, with what to do. Exits with 1 if there are any. Runs on any host.
+    #[arg(long)]
+    pub check: bool,
 }
 
 #[cfg(test)]

@@ -79,7 +79,7 @@ fn run(global: &Global, command: Command) -> anyhow::Result<Exit> {
     #[expect(clippy::wildcard_enum_match_arm, reason = "`stint_cli::run` names every subcommand")]
     match command {
         Command::Serve(args) => daemon::serve(&args),
-        Command::Upgrade(args) => daemon::upgrade(&args),
+        Command::Upgrade(args) if !args.check => daemon::upgrade(&args),
         Command::Init(args) => setup::init::run(&args),
         Command::Config(args) => inspect::run(args),
         Command::Action(action::Command::Check(args)) => inspect::action::run(args, output),

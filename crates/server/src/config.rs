@@ -86,6 +86,8 @@ pub struct Config {
     pub member: Member,
     /// Raft timeouts.
     pub(crate) timing: Timing,
+    /// Whether the cluster must stay at its feature level.
+    pub(crate) holds_level: bool,
     /// `None` if the replica runs no jobs.
     pub worker: Option<stint_worker::Config>,
     /// The paths that the jobs of any worker on this host must not reach.

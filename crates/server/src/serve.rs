@@ -252,6 +252,7 @@ async fn start(
         peer_tls: certificates.peers,
         timing: config.timing,
         retention: stint_consensus::LogRetention::default(),
+        holds_level: config.holds_level,
     };
     let replica = match Replica::start_at(consensus_config, store, addresses).await {
         Err(stint_consensus::Error::Storage(error)) => return Err(storage_error(id, error)),

@@ -65,6 +65,77 @@ fn a_release_below_the_floor_cannot_enter_a_cluster() {
     assert_old_version_cannot_restore(&cluster, &old);
 }
 
+#[test]
+#[ignore = "needs the released programs that STINT_RELEASED names"]
+fn a_held_level_keeps_the_way_back_open() {
+    let mut cluster = mixed_cluster(&last_release(), 3);
+    cluster.spawn_all();
+    cluster.wait_for_newest_level();
+    let clean = cluster.stint_ok(&["upgrade", "--check"]).out;
+    assert!(clean.starts_with("nothing to do before"), "{clean}");
+    cluster.apply(
+        "[actions.export]\nshell = 'echo $STINT_SCHEDULED_DATE'\nschedules = [{ schedule = '0 0 1 1 *' }]\n\
+         [actions.archive]\nshell = 'tar cf a.tar /srv'\nschedules = [{ schedule = '0 0 2 1 *', overlap = 'skip' }]",
+    );
+    cluster.run_job(0, r#"{"action":"tick","priority":90}"#);
+    let found = cluster.stint(&["upgrade", "--check"]).assert_code(1).out;
+    let named: Vec<_> = found.lines().filter_map(|line| line.strip_prefix("  ")).collect();
+    assert_eq!(named, ["action tick", "action archive"], "{found}");
+    let (before, load) = (policies(&cluster), Load::start(&cluster));
+
+    for (program, is_held) in [(STINT.into(), true), (last_release(), false), (STINT.into(), true)]
+    {
+        for i in leader_last(&cluster) {
+            hold_level(&cluster, i, is_held);
+            restart_as(&mut cluster, i, &program);
+        }
+        load.wait_for_more(20);
+        std::thread::sleep(VERSION_CHECK_WAIT);
+        wait_for_level(&cluster, 0, NEWEST - 1);
+    }
+    let [first, second, leader] = leader_last(&cluster)[..] else { panic!("three replicas") };
+    for i in [leader, first] {
+        hold_level(&cluster, i, false);
+        cluster.send_sighup(i);
+    }
+    let holder = format!(": replica {} has cluster.hold_level; until", cluster.replicas[second].id);
+    wait_for_warning(&cluster, leader, &holder);
+    std::thread::sleep(VERSION_CHECK_WAIT);
+    wait_for_level(&cluster, leader, NEWEST - 1);
+    hold_level(&cluster, second, false);
+    cluster.send_sighup(second);
+
+    wait_for_level(&cluster, leader, NEWEST);
+    load.stop();
+    assert_eq!(policies(&cluster), before);
+}
+
+#[test]
+fn a_new_cluster_ignores_the_hold_and_needs_no_upgrade() {
+    let mut cluster = Cluster::prepare(&Options::one_replica());
+    hold_level(&cluster, 0, true);
+    cluster.spawn_all();
+
+    wait_for_level(&cluster, 0, NEWEST);
+
+    assert!(cluster.stint_ok(&["upgrade", "--check"]).out.contains("already has feature level"));
+}
+
+fn hold_level(cluster: &Cluster, i: usize, is_held: bool) {
+    let (file, held) = (&cluster.replicas[i].config, "[cluster]\nhold_level = true\n");
+    let text = fs::read_to_string(file).expect("I/O error").replace(held, "[cluster]\n");
+    fs::write(file, if is_held { text.replace("[cluster]\n", held) } else { text })
+        .expect("I/O error");
+}
+
+/// Returns what decides when and how often the declared schedules run.
+fn policies(cluster: &Cluster) -> Vec<Value> {
+    let crons = ["export", "archive"].map(|it| cluster.get_json(0, &format!("/api/v0/crons/{it}")));
+    assert_eq!(crons[0]["needsEveryPeriod"], true);
+    let keys = ["schedule", "missed", "isMissedAuto", "overlap", "needsEveryPeriod", "nextRun"];
+    crons.iter().flat_map(|cron| keys.map(|key| cron[key].clone())).collect()
+}
+
 /// Upgrades one replica at a time, and asserts that the level rises only after the last.
 fn upgrade(cluster: &mut Cluster, old: &Release) {
     let [first, second, last] = leader_last(cluster)[..] else { panic!("three replicas") };

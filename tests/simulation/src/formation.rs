@@ -270,6 +270,7 @@ impl Host {
             id: WorkerId::new(identity.replica).ok_or("the ID is invalid")?,
             cluster: identity.cluster,
             initial_members: record.initial_members(),
+            holds_level: false,
             peer_listener: listen().await?,
             wall_clock: WallClock::default(),
             memory: Memory::default(),

@@ -139,6 +139,7 @@ impl Host {
             id: self.id,
             cluster: CLUSTER,
             initial_members: self.initial_members.clone(),
+            holds_level: false,
             peer_listener,
             wall_clock: WallClock::simulated(move || skewed(skew.load(Ordering::Relaxed))),
             memory: stint_consensus::Memory::default(),

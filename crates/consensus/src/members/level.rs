@@ -2,10 +2,10 @@
 //!
 //! Status polls show which version each peer runs, but the leader does not rely on those cached values. It
 //! polls every member again before proposing a higher level, so a member that is down or was downgraded
-//! blocks the raise.
+//! blocks the raise. So does one with `cluster.hold_level`, which keeps a rollback possible.
 //!
 //! An empty log has level 1, and a log of an earlier release may also be below the floor. Such a cluster serves nothing,
-//! so its leader raises the level at once, and does not wait for members that are down.
+//! so its leader raises the level at once, and does not wait for members that are down or hold the level.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -49,8 +49,14 @@ pub(crate) fn warnings(level: Level, members: &[MemberVersion]) -> Vec<String> {
     let blockers: Vec<_> =
         members.iter().filter_map(|member| blocker(member, level, newest)).collect();
     if newest > level && !blockers.is_empty() {
+        let is_held = members.iter().filter_map(|it| it.build.as_ref()).any(|it| it.holds_level);
+        let waiting = if is_held && newest == Level::NEWEST {
+            format!("; until that key is removed, the cluster lacks {}", Level::NEWEST_GAINS)
+        } else {
+            String::new()
+        };
         warnings.push(format!(
-            "the feature level stays at {level} although {newest} is available: {}",
+            "the feature level stays at {level} although {newest} is available: {}{waiting}",
             blockers.join(", ")
         ));
     }
@@ -74,6 +80,7 @@ fn blocker(member: &MemberVersion, level: Level, newest: Level) -> Option<String
             "replica {id} runs version {}, which supports levels up to {}",
             build.version, build.newest_level
         )),
+        Some(build) if build.holds_level => Some(format!("replica {id} has cluster.hold_level")),
         _ if *is_unreachable => Some(format!("replica {id} is unreachable")),
         None => Some(format!("replica {id} has not reported its version yet")),
         Some(_) => None,
@@ -81,12 +88,14 @@ fn blocker(member: &MemberVersion, level: Level, newest: Level) -> Option<String
 }
 
 impl Group {
-    /// Polls every member and returns the highest level that all support, or `None` if one must answer and does not.
+    /// Polls every member and returns the highest level that all support, or `None` if one holds the level or is silent.
     async fn shared_level(self: &Arc<Self>) -> Option<Level> {
         let others = self.node().other_nodes();
         let polls = others.iter().map(|(id, address)| poll::poll_peer(self, *id, address));
         let answers = join_all(polls).await;
-        if answers.iter().any(Option::is_none) && !self.is_surely_below_floor().await {
+        let is_blocked = self.holds_level()
+            || answers.iter().any(|it| it.as_ref().is_none_or(|it| it.build.holds_level));
+        if is_blocked && !self.is_surely_below_floor().await {
             return None;
         }
         Some(answers.iter().flatten().fold(Level::NEWEST, |all, it| all.min(it.build.newest_level)))

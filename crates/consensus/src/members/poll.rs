@@ -101,9 +101,8 @@ pub(crate) async fn poll_at(group: &Arc<Group>, peer: u64, address: &str) -> Opt
         // Raft normally logs unreachable peers, but it sends nothing before admission.
         node.peers.failures.record(peer, address, status);
     }
-    let answer = answer.ok()?;
+    let answer = answer.ok()?.into_inner();
     let received_at = node.clock.started.elapsed();
-    let answer = answer.into_inner();
     if let Ok(disk) = DiskId::try_from(answer.disk.as_slice())
         && !is_own
     {
@@ -117,7 +116,8 @@ pub(crate) async fn poll_at(group: &Arc<Group>, peer: u64, address: &str) -> Opt
     }
     let condition = Condition::of_wire(&answer);
     let record_of_us = PeerRecord::of_wire(&answer);
-    let build = Build::of_wire(answer.newest_level, &answer.version);
+    let mut build = Build::of_wire(answer.newest_level, &answer.version);
+    build.holds_level = answer.holds_level;
     let cluster_level = Level::new(answer.cluster_level);
     if cluster_level > Level::NEWEST {
         // Stop before an entry arrives that this version cannot decode.

@@ -173,7 +173,7 @@ pub(crate) fn of(group: &Group) -> ClusterStatus {
             let own = || own_condition(group, last_log_index, disk, &warnings);
             let (build, condition) = match latest {
                 Some(report) => (Some(report.build), report.condition),
-                None => (is_us.then(Build::own), is_us.then(own)),
+                None => (is_us.then(|| Build::own(group.holds_level())), is_us.then(own)),
             };
             // A follower derives the lag from the log indexes that the member and the leader reported.
             let lag =

@@ -84,5 +84,6 @@ pub(crate) async fn answer(
         is_fetching_output: missing_output::is_fetching(&node.applied),
         lacks_output: node.lacks_output(),
         lacks_secret_key: node.lacks_secret_key(),
+        holds_level: group.holds_level(),
     })
 }

@@ -12,12 +12,14 @@ pub struct Build {
     pub newest_level: Level,
     /// The version string.
     pub version: String,
+    /// Whether its configuration keeps the cluster at its level.
+    pub holds_level: bool,
 }
 
 impl Build {
     /// Returns the build of this program.
-    pub fn own() -> Self {
-        Self { newest_level: Level::NEWEST, version: VERSION.to_owned() }
+    pub(crate) fn own(holds_level: bool) -> Self {
+        Self { newest_level: Level::NEWEST, version: VERSION.to_owned(), holds_level }
     }
 
     /// Decodes a peer's build. The version is shown to users, so it is truncated and stripped of control
@@ -25,7 +27,7 @@ impl Build {
     pub(crate) fn of_wire(newest_level: u32, version: &str) -> Self {
         let mut version = version.replace(char::is_control, "");
         version.truncate(version.floor_char_boundary(VERSION_BYTES_MAX));
-        Self { newest_level: Level::new(newest_level), version }
+        Self { newest_level: Level::new(newest_level), version, holds_level: false }
     }
 }
 

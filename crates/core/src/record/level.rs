@@ -67,6 +67,10 @@ impl Level {
     /// The newest level that this version supports. It can gain features only until a release has it.
     pub const NEWEST: Self = Self(10);
 
+    /// What users gain when a cluster rises to [`Self::NEWEST`].
+    pub const NEWEST_GAINS: &str = "the new rules for retries, waiting jobs, priorities, periods and takeovers, large \
+                                    values, `concurrency`, turns and rates of keys, debouncing and triggers";
+
     pub const fn supports(self, feature: Feature) -> bool {
         self.0 >= feature.level().0
     }

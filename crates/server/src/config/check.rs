@@ -79,6 +79,7 @@ pub(super) fn config(source: ConfigText<'_>) -> Result<Config, Error> {
         peers,
         member,
         timing: timing(source, &raft)?,
+        holds_level: cluster.hold_level,
         worker,
         private,
         worker_secret_file: cluster.worker_secret_file.map(|file| relative_to(source.file, &file)),

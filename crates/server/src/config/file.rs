@@ -139,6 +139,8 @@ pub(super) struct Cluster {
     pub(super) members: Spanned<Vec<Member>>,
     pub(super) worker_secret_file: Option<PathBuf>,
     pub(super) metrics_token_file: Option<PathBuf>,
+    #[serde(default)]
+    pub(super) hold_level: bool,
 }
 
 #[derive(Debug, Deserialize)]

@@ -77,6 +77,7 @@ pub(super) const KEYS: &[Key] = &[
     toml("cluster.members"),
     text("cluster.worker_secret_file"),
     text("cluster.metrics_token_file"),
+    toml("cluster.hold_level"),
     toml("limits.requests_per_second"),
     toml("limits.requests_at_once"),
     toml("limits.connections_per_address"),

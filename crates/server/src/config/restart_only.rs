@@ -12,7 +12,7 @@ use super::layers::Layers;
 
 /// Returns whether SIGHUP reloads a key. Actions are also reloaded, but are not in the key table.
 fn is_reloadable(path: &str) -> bool {
-    (path.starts_with("worker.") || path.starts_with("webhook."))
+    (path.starts_with("worker.") || path.starts_with("webhook.") || path == "cluster.hold_level")
         && !matches!(path, "worker.enabled" | "worker.lease_ttl" | "worker.cores")
 }
 

@@ -1,6 +1,6 @@
 //! Reloads the configuration of a replica or remote worker on SIGHUP.
 //!
-//! The worker's actions and limits can change; for any other key, a warning says that it needs a restart. An
+//! The worker's actions and limits can change, and `cluster.hold_level`; for any other key, a warning says that it needs a restart. An
 //! invalid configuration changes nothing, and is reported until a valid one is loaded.
 
 use std::collections::BTreeMap;
@@ -99,8 +99,9 @@ impl Reload {
 
     fn worker_config(&self) -> Result<Option<stint_worker::Config>, config::Error> {
         match &self.process {
-            ProcessKind::Replica(..) => {
-                let Config { worker, private, .. } = Config::load(&self.layers)?;
+            ProcessKind::Replica(replica, _) => {
+                let Config { worker, private, holds_level, .. } = Config::load(&self.layers)?;
+                replica.hold_level(holds_level);
                 config::private::register(&private, "process");
                 Ok(worker)
             }

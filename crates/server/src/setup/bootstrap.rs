@@ -92,6 +92,7 @@ async fn run_replica(
         peer_tls: Certificates::load(config)?.peers,
         timing: config.timing,
         retention: stint_consensus::LogRetention::default(),
+        holds_level: config.holds_level,
     };
     let replica = Replica::start(consensus, store).await?;
     let credentials = tokio::time::timeout(SETUP_TIMEOUT, commit(config, &replica, options)).await;

@@ -228,6 +228,7 @@ impl BareHost {
             id: self.id,
             cluster: CLUSTER,
             initial_members: replicas(self.size).map(|(id, name)| (id, member(name))).collect(),
+            holds_level: false,
             peer_listener: net::peer_listener(PEER_PORT, self.name, &self.trace).await?,
             wall_clock: WallClock::default(),
             memory: Memory::default(),

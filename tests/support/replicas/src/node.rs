@@ -99,6 +99,7 @@ impl Node {
             id: self.id,
             cluster: self.cluster,
             initial_members: self.initial_members.clone(),
+            holds_level: false,
             peer_listener: listener.into(),
             wall_clock: self.wall_clock.clone(),
             memory: Memory::default(),

@@ -23,7 +23,7 @@ pub(in crate::api) fn id(number: u64) -> WorkerId {
 }
 
 fn build(version: &str) -> Build {
-    Build { newest_level: Level::FIRST, version: version.to_owned() }
+    Build { newest_level: Level::FIRST, version: version.to_owned(), holds_level: false }
 }
 
 /// Returns a healthy voter as the leader sees it.
