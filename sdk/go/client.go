@@ -32,8 +32,10 @@ type Client struct {
 	replicas []*replica
 	timeout  time.Duration
 	// current is the index of the replica at which calls start.
-	current atomic.Int32
-	hedging hedging
+	current     atomic.Int32
+	hedging     hedging
+	submissions submissions
+	waits       waits
 }
 
 // Close closes all connections, and fails the calls in progress.
@@ -50,7 +52,21 @@ func (c *Client) Close() {
 
 // Invoke implements [grpc.ClientConnInterface]. It repeats reads, idempotent writes and writes that an idempotency
 // key makes safe. It generates that key if the request has none. Any other write is sent at most once.
-func (c *Client) Invoke(ctx context.Context, method string, args, response any, options ...grpc.CallOption) (err error) {
+func (c *Client) Invoke(ctx context.Context, method string, args, response any, options ...grpc.CallOption) error {
+	return c.invoke(ctx, method, args, response, history{started: time.Now()}, options...)
+}
+
+// history has the facts about a call from before its request.
+type history struct {
+	// started is when its timeout began.
+	started time.Time
+	// mayHaveApplied reports whether an earlier request may have had its effect.
+	mayHaveApplied bool
+	// isShared marks a request for several calls. It ends at any refusal, which may concern only one of them.
+	isShared bool
+}
+
+func (c *Client) invoke(ctx context.Context, method string, args, response any, h history, options ...grpc.CallOption) (err error) {
 	request, key := withKey(args.(proto.Message))
 	// A value that cannot be encoded must not look like a failure of the network.
 	encoded, err := proto.Marshal(request)
@@ -70,7 +86,10 @@ func (c *Client) Invoke(ctx context.Context, method string, args, response any, 
 	} else if strings.HasPrefix(method, "/stint.v0.Declarations/") {
 		timeout = declareTimeout
 	}
-	f, unary, mayHaveApplied := c.startFailover(wait), call{method, request, wait > 0, options}, false
+	f, unary, mayHaveApplied := c.startFailover(wait-time.Since(h.started)), call{method, request, wait > 0, options}, h.mayHaveApplied
+	if isKeyed {
+		f.preferLeader()
+	}
 	for err = ctx.Err(); err == nil; {
 		// A late copy of any other write could undo a later call.
 		if isRead || isKeyed {
@@ -80,7 +99,7 @@ func (c *Client) Invoke(ctx context.Context, method string, args, response any, 
 		} else if err = probe(ctx, f); err == nil {
 			err = f.attempt(ctx, shorter(timeout, time.Until(f.deadline)), unary, response)
 		}
-		if refusal, ok := err.(*RefusedError); ok && mayHaveApplied && refusal.RetryAfter > 0 {
+		if refusal, ok := err.(*RefusedError); ok && mayHaveApplied && !h.isShared && refusal.RetryAfter > 0 {
 			// A temporary refusal does not reveal whether the earlier attempt was applied.
 			err = &attemptError{reason: refusal.Message}
 		} else if ok || err == nil {
@@ -124,13 +143,17 @@ func withKey(request proto.Message) (proto.Message, string) {
 	} else if request.ProtoReflect().Descriptor().Name() == "RunCronRequest" {
 		return request, "" // Version 0.4.0 ignores this key, so a generated one would not make a repeat safe.
 	}
+	request, key := proto.Clone(request), newKey()
+	request.ProtoReflect().Set(field, protoreflect.ValueOfString(key))
+	return request, key
+}
+
+func newKey() string {
 	var random [16]byte
 	if _, err := rand.Read(random[:]); err != nil {
 		panic(err) // The system has no source of randomness, which later versions of Go also treat as fatal.
 	}
-	request, key := proto.Clone(request), fmt.Sprintf("%x", random)
-	request.ProtoReflect().Set(field, protoreflect.ValueOfString(key))
-	return request, key
+	return fmt.Sprintf("%x", random)
 }
 
 // NewStream implements [grpc.ClientConnInterface]. It fails over until the first message has arrived. After that, a

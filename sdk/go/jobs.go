@@ -45,16 +45,27 @@ func (c *Client) SubmitJob(ctx context.Context, request *stintv0.SubmitJobReques
 	return stintv0.NewJobsClient(c).SubmitJob(ctx, request)
 }
 
-// SubmitAndWait combines [Client.SubmitJob] and [Client.Wait]. A short job takes one request. If only the wait fails,
-// it returns the submitted job with the error.
+// Enqueue is like [Client.SubmitJob], but returns only the job's Id and Existing, so that concurrent calls can share a
+// request.
+func (c *Client) Enqueue(ctx context.Context, request *stintv0.SubmitJobRequest) (*stintv0.SubmittedJob, error) {
+	shared, job, err := c.submit(ctx, request, "")
+	if job == nil {
+		return shared, err
+	}
+	return &stintv0.SubmittedJob{Id: job.Id, Existing: job.Existing}, nil
+}
+
+// SubmitAndWait combines [Client.SubmitJob] and [Client.Wait]. A short job takes one request, or concurrent ones share
+// two. If only the wait fails, it returns the error with a job that has at least its Id.
 func (c *Client) SubmitAndWait(ctx context.Context, request *stintv0.SubmitJobRequest) (*stintv0.Job, error) {
-	waiting := &stintv0.SubmitJobRequest{Wait: submitWait.String(), FollowRetries: true}
-	proto.Merge(waiting, request)
-	job, err := c.SubmitJob(ctx, waiting)
+	shared, job, err := c.submit(ctx, request, submitWait.String())
+	if shared != nil {
+		job = &stintv0.Job{Id: shared.Id, Action: request.Action}
+	}
 	if err != nil || job.FinishedAt != nil {
 		return job, err
 	}
-	finished, err := c.Wait(ctx, job.Id)
+	finished, err := c.wait(ctx, job.Id, shared != nil)
 	if err != nil {
 		return job, err
 	}
@@ -152,6 +163,10 @@ func (c *Client) Dismiss(ctx context.Context, id string) error {
 
 // Wait waits until the job has finished, and returns it or its last retry. Check its Status.
 func (c *Client) Wait(ctx context.Context, id string) (*stintv0.Job, error) {
+	return c.wait(ctx, id, false)
+}
+
+func (c *Client) waitAlone(ctx context.Context, id string) (*stintv0.Job, error) {
 	for pause := backoffMin; ; pause = shorter(pause*3/2, backoffMax) {
 		// A replica that has too many waiters responds at once.
 		next := time.Now().Add(pause)
@@ -171,32 +186,45 @@ func (c *Client) Wait(ctx context.Context, id string) (*stintv0.Job, error) {
 // WaitAll yields each of these full ids once, as soon as its job or the last retry has finished. Job is nil if the job
 // does not exist.
 func (c *Client) WaitAll(ctx context.Context, ids []string) Seq[*stintv0.WaitedJob] {
-	return newSeq(ctx, func(ctx context.Context, emit func(*stintv0.WaitedJob)) (err error) {
-		pending := map[string]bool{}
-		for _, id := range ids {
-			pending[id] = true
-		}
-		for f, w := c.startFailover(0), new(watched); err == nil && len(pending) > 0; {
-			request, response := &stintv0.WaitJobsRequest{FollowRetries: true}, &stintv0.WaitJobsResponse{}
+	return newSeq(ctx, func(ctx context.Context, emit func(*stintv0.WaitedJob)) error {
+		isReported := map[string]bool{}
+		pending := func() (some []string) {
 			for _, id := range ids {
-				if pending[id] && len(request.Ids) < waitIDsMax {
-					request.Ids = append(request.Ids, id)
+				if !isReported[id] && len(some) < waitIDsMax {
+					some = append(some, id)
 				}
 			}
-			err = w.each(ctx, f, call{"/stint.v0.Waits/WaitJobs", request, true, nil}, response, func() {
-				for _, job := range response.Jobs {
-					delete(pending, job.Id)
-					emit(job)
-				}
-				f.deadline = time.Now().Add(c.timeout)
-			})
-			if _, ok := err.(*attemptError); ok || Code(err) == "TOO_MANY_REQUESTS" {
-				err = f.advance(ctx, &attemptError{reason: err.Error()})
+			return some
+		}
+		return c.waitMessages(ctx, pending, false, func(message *stintv0.WaitJobsResponse) {
+			for _, job := range message.GetJobs() {
+				isReported[job.Id] = true
+				emit(job)
+			}
+		})
+	})
+}
+
+// waitMessages passes each message for the pending ids to handle, or nil after a failed attempt, until there are none.
+func (c *Client) waitMessages(ctx context.Context, pending func() []string, isShared bool, handle func(*stintv0.WaitJobsResponse)) (err error) {
+	for f, w := c.startFailover(0), new(watched); err == nil; {
+		request, response := &stintv0.WaitJobsRequest{Ids: pending(), FollowRetries: true}, &stintv0.WaitJobsResponse{}
+		if len(request.Ids) == 0 {
+			break
+		}
+		err = w.each(ctx, f, call{"/stint.v0.Waits/WaitJobs", request, true, nil}, response, func() {
+			handle(response)
+			f.deadline = time.Now().Add(c.timeout)
+		})
+		// Waits that share a stream can poll instead.
+		if _, ok := err.(*attemptError); ok || !isShared && Code(err) == "TOO_MANY_REQUESTS" {
+			if err = f.advance(ctx, &attemptError{reason: err.Error()}); err == nil {
+				handle(nil)
 				sleep(ctx, backoffMin)
 			}
 		}
-		return err
-	})
+	}
+	return err
 }
 
 // Result waits for the job and its retries, and returns what it wrote to STINT_RESULT.

@@ -91,12 +91,16 @@ func (f *failover) race(ctx context.Context, timeout, extra time.Duration, c cal
 	}
 	if hasCopyWon && !isAnswer(err) {
 		f.mayOtherHaveApplied = f.mayOtherHaveApplied || isPossiblyApplied(err)
+		f.client.replicas[f.index].markFailed()
 		f.index, err, began, paid = second.index, copyErr, started, hedgeCost
 		f.client.current.Store(int32(f.index))
 		proto.Reset(response)
 		proto.Merge(response, copied)
 	}
 	if isAnswer(err) {
+		if f.isSearching {
+			f.client.current.Store(int32(f.index))
+		}
 		h.record(time.Since(began), extra < hedgeDelayMin, paid)
 	}
 	return err

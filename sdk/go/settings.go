@@ -52,6 +52,20 @@ const (
 	longCallsMax = 100
 	// waitIDsMax is the number of ids that the API accepts in one wait.
 	waitIDsMax = 10_000
+	// leaderBackoff is how long a failed address is skipped when looking for the leader. It may be unreachable from here.
+	leaderBackoff = time.Minute
+	// aloneMin submissions, and as many waits, get their own requests before further ones share. A lone request is quickest.
+	aloneMin = 4
+	// requestCost is the CPU time of such a request. Sharing can add a round trip, so a distant client makes as many as fit into one.
+	requestCost = 500 * time.Microsecond
+	// A shared submission is full at these jobs or bytes. A request above sharedRequestBytesMax goes alone.
+	sharedJobsMax         = 1000
+	sharedBytesMax        = 1 << 20
+	sharedRequestBytesMax = 64 << 10
+	// streamsMax is the number of streams of shared waits from which a new one takes over others.
+	streamsMax = 16
+	// abandoned is how long such a stream keeps an id that no caller waits for. Dropping it means sending all others again.
+	abandoned = time.Second
 	// responseBytesMax is the largest response. The declarations of a large cluster arrive in one message.
 	responseBytesMax = 64 << 20
 )

@@ -25,11 +25,33 @@ type failover struct {
 	failures          map[int]*attemptError
 	// mayOtherHaveApplied reports whether an attempt may have taken effect besides the one whose outcome race returned.
 	mayOtherHaveApplied bool
+	// isSearching reports whether the call has left the client's replica to look for the leader.
+	isSearching bool
 }
 
 func (c *Client) startFailover(extra time.Duration) *failover {
 	now := time.Now()
-	return &failover{c, int(c.current.Load()), 0, now, now.Add(c.timeout + extra), backoffMin, map[int]*attemptError{}, false}
+	return &failover{c, int(c.current.Load()), 0, now, now.Add(c.timeout + extra), backoffMin, map[int]*attemptError{}, false, false}
+}
+
+// preferLeader starts a call that may be copied at the leader, which saves it and the later calls a hop. Until that is
+// identified, it starts at an unidentified replica.
+func (f *failover) preferLeader() {
+	// The other address may be dead, so the call needs time for a second attempt.
+	if len(f.client.replicas) == 0 || f.client.timeout < 2*attemptTimeout {
+		return
+	}
+	known := f.client.replicas[f.index].ids.Load()
+	if known == nil || known.leader == "" || known.leader == known.own {
+		return
+	}
+	for index, each := range f.client.replicas {
+		if failedAt := each.failedAt.Load(); failedAt != nil && time.Since(*failedAt) < leaderBackoff {
+			continue
+		} else if ids := each.ids.Load(); ids != nil && ids.own == known.leader || ids == nil && !f.isSearching {
+			f.index, f.isSearching = index, true
+		}
+	}
 }
 
 // advance moves to the next replica, and pauses after each round. It returns ErrUnreachable when time is up.
@@ -42,6 +64,7 @@ func (f *failover) advance(ctx context.Context, failure *attemptError) error {
 	if time.Now().Before(f.deadline) || f.failures[f.index] == nil {
 		f.failures[f.index] = failure
 	}
+	f.client.replicas[f.index].markFailed()
 	next := (f.index + 1) % len(f.client.replicas)
 	f.client.current.CompareAndSwap(int32(f.index), int32(next))
 	f.index, f.attempts = next, f.attempts+1
@@ -90,6 +113,9 @@ func (f *failover) attempt(ctx context.Context, timeout time.Duration, c call, m
 	stream, err := f.open(ctx, c)
 	for err == nil {
 		if err = classify(stream.RecvMsg(message), true); err == io.EOF {
+			header, _ := stream.Header() // Without headers, the replica stays without an id.
+			value := func(name string) string { return firstOf(header.Get(name)...) }
+			f.client.replicas[f.index].ids.Store(&replicaIDs{value("stint-replica"), value("stint-leader")})
 			return nil
 		}
 	}
@@ -106,6 +132,17 @@ type replica struct {
 	// Short calls share the first connection. Long ones use the others, so that they cannot block it.
 	connections []*connection
 	isClosed    bool
+	// ids is from its last response.
+	ids atomic.Pointer[replicaIDs]
+	// failedAt is when it last failed or was overtaken by a copy.
+	failedAt atomic.Pointer[time.Time]
+}
+
+type replicaIDs struct{ own, leader string }
+
+func (r *replica) markFailed() {
+	now := time.Now()
+	r.failedAt.Store(&now)
 }
 
 type connection struct {

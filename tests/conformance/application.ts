@@ -112,11 +112,12 @@ test("a definition carries payloads and results", async () => {
   assert.equal((await client.result(scheduled.id)).json(), 3);
 });
 
-test("the handles of a batch wait on one stream", async ({ mock }) => {
-  const jobs = await echo.submitAll(client, [1, 2, 3]);
-  const [streams, requests] = [mock.method(client, "waitAll"), mock.method(client, "wait")];
-  assert.deepEqual(await Promise.all([...jobs, jobs[0]].map((job) => job.result())), [1, 2, 3, 1]);
-  assert.deepEqual([streams.mock.callCount(), requests.mock.callCount()], [1, 0]);
+test("concurrent calls of a definition get their own results", async () => {
+  const values = Array.from({ length: 12 }, (_, index) => index);
+  const jobs = await Promise.all(values.map((value) => echo.submit(client, value)));
+  const called = values.map((value) => echo.submitAndWait(client, value));
+  const results = [...jobs, jobs[11]].map((job) => job.result());
+  assert.deepEqual(await Promise.all([...called, ...results]), [...values, ...values, 11]);
 });
 
 test("each handle of a batch has its own outcome", async () => {

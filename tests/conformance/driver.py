@@ -1,9 +1,12 @@
 """Drives the Python client for the conformance suite. `suite.py` describes the protocol."""
 
+import asyncio
 import sys
 from collections.abc import Iterable
 from datetime import datetime
 from itertools import chain, takewhile
+
+import together
 
 import stint
 from stint import Client, errors, rpc, v0
@@ -56,6 +59,11 @@ def run(client: Client, words: list[str]) -> Iterable[str]:
             return [client.retry(id, again=command == "again").id]
         case ["run-cron", action]:
             return [client.run_cron(action).id]
+        case ["together", *calls]:
+            return together.in_threads(client, calls)
+        case ["together-async", *calls]:
+            asyncio.run(together.in_tasks(int(sys.argv[1]), calls))
+            return []
         case ["raw", service, name, *key]:
             method = getattr(getattr(rpc, service), name)
             client.call(method, method.request(idempotency_key=key[0]) if key else method.request())

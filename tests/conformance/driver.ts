@@ -67,6 +67,12 @@ async function* execute(client: Client, [command, subject = "", ...rest]: string
       return yield (await client.retry(subject, { again: command === "again" })).id;
     case "run-cron":
       return yield (await client.call(Crons.method.runCron, { action: subject })).id;
+    case "together": {
+      yield "started";
+      const report = async (call: string, index: number) => console.log("-", `${index}`, await outcomeOf(client, call));
+      await Promise.all([subject, ...rest].map(report));
+      return;
+    }
     case "raw": {
       // Any unary method will do for the types.
       const { methods } = Reflect.get(v0, subject) as typeof Crons;
@@ -76,6 +82,28 @@ async function* execute(client: Client, [command, subject = "", ...rest]: string
     }
     default:
       return yield* executeOnWork(client, command, subject, rest);
+  }
+}
+
+/** Makes one call of `sharing.py`. */
+async function outcomeOf(client: Client, call: string): Promise<string> {
+  const [kind, subject, idempotencyKey, text, startMs, cancelMs] = call.split(",");
+  await sleep(Number(startMs));
+  const signal = Number(cancelMs) ? AbortSignal.timeout(Number(cancelMs)) : undefined;
+  try {
+    if (kind === "enqueue") {
+      const { id, existing } = await client.enqueue(subject, { text }, { idempotencyKey });
+      return `${id} ${existing ? "existing" : "new"}`;
+    }
+    const job = await (kind === "wait"
+      ? client.wait(subject)
+      : client.submitAndWait(subject, { text }, { idempotencyKey, signal }));
+    return `${job.status} ${job.result}`;
+  } catch (error) {
+    if (error instanceof RefusedError) return `${error.code} ${error.message}`;
+    if (error instanceof OutcomeUnknownError) return `unknown ${error.idempotencyKey}`;
+    if (error instanceof UnreachableError) return "unreachable";
+    return error === signal?.reason ? "canceled" : `${error}`;
   }
 }
 

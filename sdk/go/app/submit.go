@@ -50,7 +50,7 @@ func (a Application) Submit(ctx context.Context, client *stint.Client, action st
 	if parameters != nil {
 		request.Parameters = &stintv0.StringMap{Entries: parameters}
 	}
-	return a.submit(ctx, client, request)
+	return submit(ctx, a, request, client.SubmitJob)
 }
 
 // Submit is like [Application.Submit] for the application that Main runs, and also takes other actions. It waits
@@ -62,9 +62,9 @@ func Submit(ctx context.Context, client *stint.Client, action string, parameters
 	return served.Submit(ctx, client, action, parameters)
 }
 
-// SubmitJob is like [Application.Submit] with all options, and returns a handle.
+// SubmitJob is like [Application.Submit] with all options, and returns a handle. Concurrent calls can share a request.
 func (a Application) SubmitJob(ctx context.Context, client *stint.Client, request *stintv0.SubmitJobRequest) (Handle, error) {
-	job, err := a.submit(ctx, client, proto.Clone(request).(*stintv0.SubmitJobRequest))
+	job, err := submit(ctx, a, proto.Clone(request).(*stintv0.SubmitJobRequest), client.Enqueue)
 	return Handle{job.GetId(), job.GetExisting(), a, client}, err
 }
 
@@ -77,7 +77,7 @@ func (a Application) Schedule(ctx context.Context, client *stint.Client, request
 	return stintv0.NewCronsClient(client).PutCron(ctx, request)
 }
 
-func (a Application) submit(ctx context.Context, client *stint.Client, request *stintv0.SubmitJobRequest) (_ *stintv0.Job, err error) {
+func submit[T any](ctx context.Context, a Application, request *stintv0.SubmitJobRequest, send func(context.Context, *stintv0.SubmitJobRequest) (*T, error)) (_ *T, err error) {
 	if request.Parameters, request.Encodings, err = a.versioned(request.Action, request.Parameters.GetEntries()); err != nil {
 		return nil, err
 	}
@@ -91,7 +91,7 @@ func (a Application) submit(ctx context.Context, client *stint.Client, request *
 		request.IdempotencyKey = hex.EncodeToString(random[:])
 	}
 	for seconds := 0; ; seconds++ {
-		submitted, err := client.SubmitJob(ctx, request)
+		submitted, err := send(ctx, request)
 		var refusal *stint.RefusedError
 		isUndeclared := errors.As(err, &refusal) && (refusal.Code == "NOT_AUTHORIZED" || refusal.Code == "NO_SUCH_ACTION")
 		if !isOwn || !isUndeclared || seconds == deploymentWaitSeconds {

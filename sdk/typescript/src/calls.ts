@@ -8,32 +8,28 @@ import {
   type DescMethod,
   type DescMethodServerStreaming,
   type DescMethodUnary,
+  fromBinary,
   type MessageInitShape,
   type MessageShape,
   toBinary,
 } from "@bufbuild/protobuf";
-import { EmptySchema, type Int32Value, Int32ValueSchema } from "@bufbuild/protobuf/wkt";
+import { Int32ValueSchema } from "@bufbuild/protobuf/wkt";
 import { InterruptedError, OutcomeUnknownError, RefusedError, UnreachableError } from "./errors.js";
-import { Failover, type Send } from "./failover.js";
+import { type Cluster, Failover, type Send } from "./failover.js";
 import { AttemptFailed } from "./failure.js";
-import { Events, Tokens } from "./gen/index.js";
+import { Events } from "./gen/index.js";
 import { IS_READ, KEYED } from "./gen/methods.js";
 import * as limits from "./limits.js";
 import { Hedging, Silence } from "./patience.js";
-import { Replica } from "./replica.js";
-import { type ClientOptions, resolveSettings } from "./settings.js";
+import { type Attempt, Replica } from "./replica.js";
+import { type ClientOptions, resolveSettings, type Settings } from "./settings.js";
 import { checkMessage } from "./shape.js";
+import { testing } from "./test-state.js";
 
 type WatchInit = MessageInitShape<typeof Events.method.watch.input>;
 
-/** gRPC's standard health check. These messages have the same encoding as its own. */
-const HEALTH_CHECK: DescMethodUnary<typeof EmptySchema, typeof Int32ValueSchema> = {
-  ...Tokens.method.getCaller,
-  parent: { ...Tokens, typeName: "grpc.health.v1.Health" },
-  name: "Check",
-  input: EmptySchema,
-  output: Int32ValueSchema,
-};
+/** gRPC's standard health check. Its response has the same encoding as an `Int32Value`. */
+const HEALTH_CHECK = "/grpc.health.v1.Health/Check";
 const NOT_SERVING = 2;
 
 export interface CallOptions {
@@ -52,26 +48,53 @@ interface CommonFields {
   nextName?: string;
 }
 
+/** The properties of an encoded request that decide its retries. */
+export interface Sending extends CallOptions {
+  /** The key that makes it safe to repeat. */
+  key?: string;
+  /** How long the replica may hold it. */
+  waitMs?: number;
+  /** The start of its timeout, by `performance.now`, and whether an earlier request may have had its effect. */
+  startedAt?: number;
+  mayHaveApplied?: boolean;
+  /** Whether it is for several calls. It then ends at any refusal, which may concern only one of them. */
+  isShared?: boolean;
+}
+
+type Connected = Cluster & { settings: Settings };
+
 export class Calls {
-  readonly #cluster;
-  readonly #timeoutMs: number;
+  readonly #own: Connected;
+  /** The test cluster that has replaced the default one since this client was created. */
+  #ofTest: (Connected & { address: string }) | undefined;
+  readonly #followsDefaults: boolean;
+  protected readonly timeoutMs: number;
   protected readonly injectTrace: ClientOptions["injectTrace"];
 
   /** Creates a client, which connects on its first call. By default it uses the same cluster as the command line. */
   constructor(options: ClientOptions = {}) {
-    const settings = resolveSettings(options);
-    this.#cluster = {
-      replicas: settings.urls.map((url) => new Replica(url, settings)),
-      hedging: new Hedging(),
-      current: 0,
-    };
-    this.#timeoutMs = settings.timeoutMs;
+    this.#own = connected(options);
+    // A client that was created for a test cluster must not move on to another.
+    this.#followsDefaults = options.addresses === undefined && !options.context && !testing.address;
+    this.timeoutMs = this.#own.settings.timeoutMs;
     this.injectTrace = options.injectTrace;
+  }
+
+  get #cluster(): Connected {
+    const { address } = testing;
+    if (!(address && this.#followsDefaults)) return this.#own;
+    if (this.#ofTest?.address !== address) this.#ofTest = { ...connected({ addresses: address }), address };
+    return this.#ofTest;
+  }
+
+  /** The caller's token. In a job, it is that job's. */
+  protected get token(): string {
+    return this.#cluster.settings.token();
   }
 
   /** Closes all connections and fails the calls in progress. An idle client does not keep the process alive. */
   close(): void {
-    for (const replica of this.#cluster.replicas) replica.close();
+    for (const replica of [...this.#own.replicas, ...(this.#ofTest?.replicas ?? [])]) replica.close();
   }
 
   /** Makes any unary call, such as `call(Queues.method.pauseQueue, { action: "scan" })`. */
@@ -81,17 +104,23 @@ export class Calls {
     { signal }: CallOptions = {},
   ): Promise<MessageShape<O>> {
     const request = withKey(method.input, init);
-    // A value that cannot be encoded must not look like a failure of the network.
-    const bytes = toBinary(method.input, request).length;
     const key = (KEYED.has(pathOf(method)) && request.idempotencyKey) || "";
-    const isRead = IS_READ[pathOf(method)];
+    const sending = { signal, key, waitMs: milliseconds(request.wait ?? "") };
+    return decode(method.output, await this.send(method, toBinary(method.input, request), sending));
+  }
+
+  /** Sends an encoded request, and returns the encoded response. */
+  protected async send(method: DescMethod, request: Uint8Array, sending: Sending): Promise<Uint8Array> {
+    const { signal, key = "", waitMs = 0, startedAt, isShared } = sending;
+    const path = pathOf(method);
+    const isRead = IS_READ[path];
     const isSafe = isRead !== undefined || key !== "";
-    const waitMs = milliseconds(request.wait ?? "");
     const attemptMs = method.parent.name === "Declarations" ? limits.DECLARE_TIMEOUT_MS : limits.ATTEMPT_TIMEOUT_MS;
-    const failover = this.startFailover(signal, waitMs);
+    const failover = this.startFailover(signal, waitMs, startedAt);
     // A late copy of any other write could undo a later call.
-    const extraMs = isRead || key ? waitMs + bytes * limits.HEDGE_MS_PER_BYTE : undefined;
-    let mayHaveApplied = false;
+    const extraMs = isRead || key ? waitMs + request.length * limits.HEDGE_MS_PER_BYTE : undefined;
+    if (key) failover.preferLeader();
+    let { mayHaveApplied = false } = sending;
     for (;;) {
       let failure: AttemptFailed;
       try {
@@ -103,13 +132,13 @@ export class Calls {
           Math.min(failover.remainingMs, isSafe ? attemptMs + waitMs : limits.DEADLINE_MAX_MS),
         );
         const isLong = waitMs > 0;
-        return await failover.race((to, own) => to.unary(method, request, { ...own, timeoutMs, isLong }), extraMs);
+        return await failover.race((to, own) => to.unary(path, request, { ...own, timeoutMs, isLong }), extraMs);
       } catch (error) {
         mayHaveApplied ||= failover.mayOtherHaveApplied && key !== "";
         if (error instanceof RefusedError) error.isRepetition = mayHaveApplied;
         if (error instanceof AttemptFailed) failure = error;
         // A temporary refusal does not reveal whether the earlier attempt was applied.
-        else if (mayHaveApplied && error instanceof RefusedError && error.retryAfterMs !== undefined) {
+        else if (mayHaveApplied && !isShared && error instanceof RefusedError && error.retryAfterMs !== undefined) {
           failure = new AttemptFailed(error.message);
         } else throw mayHaveApplied && !(error instanceof RefusedError) ? new OutcomeUnknownError(key, error) : error;
       }
@@ -151,7 +180,7 @@ export class Calls {
     const failover = this.startFailover(signal);
     for (let hasStarted = false; ;) {
       try {
-        for await (const response of failover.replica.stream(method, request, { signal, timeoutMs: undefined })) {
+        for await (const response of read(failover.replica, method, request, { signal, timeoutMs: undefined })) {
           hasStarted = true;
           yield response;
         }
@@ -178,7 +207,7 @@ export class Calls {
       let failure = new AttemptFailed("the replica closed the watch");
       let hasReceived = false;
       try {
-        for await (const event of failover.replica.stream(watch, request, attempt)) {
+        for await (const event of read(failover.replica, watch, request, attempt)) {
           hasReceived = true;
           compacted.clear();
           const isKnown = event.index < seen.index || (event.index === seen.index && event.number <= seen.number);
@@ -198,15 +227,37 @@ export class Calls {
     }
   }
 
-  protected startFailover(signal: AbortSignal | undefined, extraMs = 0): Failover {
+  protected startFailover(signal: AbortSignal | undefined, extraMs = 0, startedAt?: number): Failover {
     if (this.#cluster.replicas.length === 0) {
       throw new UnreachableError(
         'a job uses no saved context or default address: set submits = ["ACTION"] on its action for independent jobs, ' +
           "or children = true for jobs that it waits for, or pass an address and a token",
       );
     }
-    return new Failover(this.#cluster, this.#timeoutMs + extraMs, signal);
+    return new Failover(this.#cluster, this.timeoutMs + extraMs, signal, startedAt);
   }
+}
+
+/** Makes one attempt of a streaming call. */
+export async function* read<I extends DescMessage, O extends DescMessage>(
+  replica: Replica,
+  method: DescMethodServerStreaming<I, O>,
+  init: MessageInitShape<I>,
+  attempt: Attempt,
+): AsyncGenerator<MessageShape<O>> {
+  const request = toBinary(method.input, create(method.input, init));
+  for await (const message of replica.stream(pathOf(method), request, attempt)) yield decode(method.output, message);
+}
+
+/** Decodes a response. Its fields of bytes are views of a plain copy, not of a buffer that other calls share. */
+function decode<O extends DescMessage>(schema: O, response: Uint8Array): MessageShape<O> {
+  return fromBinary(schema, new Uint8Array(response));
+}
+
+function connected(options: ClientOptions): Connected {
+  const settings = resolveSettings(options);
+  const replicas = settings.urls.map((url) => new Replica(url, settings));
+  return { settings, replicas, hedging: new Hedging(), current: 0 };
 }
 
 /** Returns a copy of the request, with a generated idempotency key if it supports one and has none. */
@@ -223,15 +274,16 @@ function withKey<I extends DescMessage>(schema: I, init: MessageInitShape<I>): M
 /** Detects a silent or unready replica, before a call that cannot be repeated. If none is ready, any will do. */
 async function probe(failover: Failover, signal: AbortSignal | undefined): Promise<void> {
   const timeoutMs = Math.min(failover.remainingMs, limits.ATTEMPT_TIMEOUT_MS);
-  const send: Send<Int32Value> = (replica, own) => replica.unary(HEALTH_CHECK, {}, { ...own, timeoutMs });
+  const send: Send<Uint8Array> = (replica, own) => replica.unary(HEALTH_CHECK, new Uint8Array(), { ...own, timeoutMs });
   const status = await failover.race(send, 0).catch((error) => {
     if (error instanceof AttemptFailed) throw new AttemptFailed(error.message, false, error.isPermanent);
   });
   if (signal?.aborted) throw new AttemptFailed("aborted");
-  if (status?.value === NOT_SERVING && failover.hasUntriedReplica) throw new AttemptFailed("not ready");
+  const isUnready = status && fromBinary(Int32ValueSchema, status).value === NOT_SERVING;
+  if (isUnready && failover.hasUntriedReplica) throw new AttemptFailed("not ready");
 }
 
-function pathOf(method: DescMethod): string {
+export function pathOf(method: DescMethod): string {
   return `/${method.parent.typeName}/${method.name}`;
 }
 

@@ -1,6 +1,8 @@
 /** The client's methods that submit, list and wait for jobs, and read their output. */
 
-import { type CallOptions, Calls } from "./calls.js";
+import { randomUUID } from "node:crypto";
+import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
+import { type CallOptions, Calls, pathOf, read, type Sending } from "./calls.js";
 import { isRefused } from "./errors.js";
 import { sleep } from "./failover.js";
 import { AttemptFailed } from "./failure.js";
@@ -20,6 +22,10 @@ import {
   withTimestamps,
 } from "./requests.js";
 import { Result } from "./result.js";
+import { checkMessage } from "./shape.js";
+import { SharedSubmissions } from "./shared-submissions.js";
+import { SharedWaits } from "./shared-waits.js";
+import { JobRecord, readWaited, type Waited, writeBatch, writeSubmission } from "./wire.js";
 
 export interface JobFilter extends CallOptions, Fields<v0.ListJobsRequest, "start" | "limit" | "after"> {}
 
@@ -40,36 +46,75 @@ const SUBMIT_OPTIONS = [...optionNames(v0.SubmitJobRequestSchema, ...ARGUMENTS, 
 const SCHEDULE_OPTIONS = [...optionNames(v0.PutCronRequestSchema, ...ARGUMENTS, "noRetries"), "capacity"];
 const RETRY_OPTIONS = [...optionNames(v0.RetryJobRequestSchema, ...ARGUMENTS), "parameters"];
 const FILTER_OPTIONS = optionNames(v0.ListJobsRequestSchema, "limit");
+const WAIT_OPTIONS = ["followRetries", "signal"];
+const FULL_ID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
+/** The encoded fields that make a submission wait for its job, without and with its retries. */
+const WAITING = [false, true].map((followRetries) =>
+  encodeOptions({ wait: `${limits.SUBMIT_WAIT_MS}ms`, followRetries }),
+);
+
+/** An encoded submission. */
+interface Prepared extends Sending {
+  request: Uint8Array;
+  key: string;
+  startedAt: number;
+  /** Whether a batch would answer it in the same way. */
+  mayShare: boolean;
+}
 
 /** A client for a stint cluster. One instance serves any number of concurrent calls. */
 export class Client extends Calls {
+  protected readonly sharesRequests: boolean = true;
+  /** The submissions and the waits that have their own requests now. */
+  readonly #alone = { submissions: 0, waits: 0 };
+  /** The duration of the quickest submission, which shows the distance to the cluster. */
+  #quickestMs: number | undefined;
+  readonly #waitsByToken = new Map<string, SharedWaits>();
+  readonly #submissions = new SharedSubmissions(async (requests, startedAt, signal) => {
+    // Each job has its own key.
+    const sending = { key: "of each job", signal, startedAt, isShared: true };
+    return fromBinary(rpc.submitJobs.output, await this.#timed(rpc.submitJobs, writeBatch(requests), sending)).jobs;
+  }, this.timeoutMs);
+
   /** Submits a job exactly once, even if the request is retried. */
   async submit(action: string, parameters?: JobParameters, options: SubmitOptions = {}): Promise<v0.Job> {
-    return this.call(rpc.submitJob, { ...fieldsOf(parameters, this.#completed(options)), action }, options);
+    return this.#submitAlone(this.#prepare(action, parameters, options));
   }
 
-  /** Combines `submit` and `wait`. A short job takes one request. */
+  /** Like `submit`, but returns only the job's `id` and `existing`, so that concurrent calls can share a request. */
+  async enqueue(action: string, parameters?: JobParameters, options: SubmitOptions = {}): Promise<v0.SubmittedJob> {
+    const prepared = this.#prepare(action, parameters, options);
+    const shared = this.#shouldShare(prepared) && (await this.#share(prepared));
+    const { id, existing } = shared || (await this.#submitAlone(prepared));
+    return create(v0.SubmittedJobSchema, { id, existing });
+  }
+
+  /** Combines `submit` and `wait`. A short job takes one request, or concurrent ones share two. */
   async submitAndWait(
     action: string,
     parameters?: JobParameters,
     { followRetries = true, ...options }: SubmitOptions & WaitOptions = {},
   ): Promise<v0.Job> {
-    const request = { ...fieldsOf(parameters, this.#completed(options)), action, followRetries };
-    const job = await this.call(rpc.submitJob, { ...request, wait: `${limits.SUBMIT_WAIT_MS}ms` }, options);
+    const [prepared, { signal }] = [this.#prepare(action, parameters, options), options];
+    const shared = followRetries && this.#shouldShare(prepared) && (await this.#share(prepared));
+    if (shared) return (await this.#finished(shared.id, { signal }, true)).decode();
+    const request = Buffer.concat([prepared.request, WAITING[followRetries ? 1 : 0] as Uint8Array]);
+    const job = await this.#submitAlone({ ...prepared, request, waitMs: limits.SUBMIT_WAIT_MS });
     if (job.finishedAt) return job;
-    return { ...(await this.wait(job.id, { followRetries, signal: options.signal })), existing: job.existing };
+    return { ...(await this.wait(job.id, { followRetries, signal })), existing: job.existing };
   }
 
   /** Atomically submits one job for each set of parameters, up to 10,000, and returns their ids. */
   async submitAll(
     action: string,
     parameters: Iterable<JobParameters>,
-    { idempotencyKey, ...options }: Omit<SubmitOptions, "uniqueKey" | "uniqueUntil"> = {},
+    given: Omit<SubmitOptions, "uniqueKey" | "uniqueUntil"> = {},
   ): Promise<string[]> {
-    const completed = this.#completed(options);
-    const jobs = Array.from(parameters, (each) => ({ ...fieldsOf(each, completed), action }));
-    if (!jobs[0]) return [];
-    return (await this.call(rpc.submitJobs, { jobs, idempotencyKey }, options)).jobs.map(({ id }) => id);
+    const [options, key] = [this.#encode(given), given.idempotencyKey || randomUUID()];
+    const jobs = Array.from(parameters, (each) => ({ action, parameters: each, options }));
+    if (jobs.length === 0) return [];
+    const response = await this.send(rpc.submitJobs, writeBatch(jobs, key), { key, signal: given.signal });
+    return fromBinary(rpc.submitJobs.output, response).jobs.map(({ id }) => id);
   }
 
   /** Creates or replaces the action's schedule with this `name`. It keeps its pause and its history. */
@@ -126,46 +171,26 @@ export class Client extends Calls {
   }
 
   /** Waits until the job and its retries have finished, and returns the last one. Check its `status`. */
-  async wait(id: string, { followRetries = true, signal, ...others }: WaitOptions = {}): Promise<v0.Job> {
-    refuseUnknown("wait", others, ["followRetries", "signal"]);
-    const request = { id, followRetries, wait: `${limits.HOLD_MS}ms` };
-    for (let pauseMs = limits.BACKOFF_MIN_MS; ; pauseMs = Math.min(pauseMs * 1.5, limits.BACKOFF_MAX_MS)) {
-      const started = performance.now();
-      const job = await this.call(rpc.getJob, request, { signal }).catch((error) => {
-        if (!isRefused(error, "TOO_MANY_REQUESTS")) throw error;
-        return sleep(error.retryAfterMs ?? limits.BACKOFF_MAX_MS, signal);
-      });
-      if (!job) continue;
-      if (job.finishedAt) return job;
-      // A replica that has too many waiters responds at once.
-      await sleep(started + pauseMs - performance.now(), signal);
-    }
+  async wait(id: string, options: WaitOptions = {}): Promise<v0.Job> {
+    refuseUnknown("wait", options, WAIT_OPTIONS);
+    return (await this.#finished(id, options)).decode();
   }
 
   /** Yields each of these full ids once, as soon as its job has finished. `job` is absent if it does not exist. */
   async *waitAll(ids: Iterable<string>, options: WaitOptions = {}): AsyncGenerator<v0.WaitedJob> {
-    refuseUnknown("wait", options, ["followRetries", "signal"]);
-    const { followRetries = true, signal } = options;
+    refuseUnknown("wait", options, WAIT_OPTIONS);
     const pending = new Set(ids);
-    const attempt = { signal, timeoutMs: undefined, silence: new Silence() };
-    for (const failover = this.startFailover(signal); pending.size > 0;) {
-      const request = { ids: [...pending].slice(0, limits.WAIT_IDS_MAX), followRetries };
-      try {
-        for await (const { jobs } of failover.replica.stream(v0.Waits.method.waitJobs, request, attempt)) {
-          yield* jobs.filter(({ id }) => pending.delete(id));
-          failover.reset();
-        }
-      } catch (error) {
-        if (!(error instanceof AttemptFailed || isRefused(error, "TOO_MANY_REQUESTS"))) throw error;
-        await failover.advance(new AttemptFailed(error.message));
-        await sleep(limits.BACKOFF_MIN_MS, signal);
+    for await (const message of this.#waitMessages(pending, options)) {
+      for (const { id, record } of message ?? []) {
+        if (pending.delete(id)) yield create(v0.WaitedJobSchema, { id, job: record?.decode() });
       }
     }
   }
 
   /** Waits for the job and its retries, and returns its result. Throws `JobFailedError` unless it succeeds. */
   async result(id: string, options: CallOptions = {}): Promise<Result> {
-    return Result.of(await this.wait(id, { ...options, followRetries: true }));
+    refuseUnknown("wait", options, WAIT_OPTIONS);
+    return Result.of(await this.#finished(id, { signal: options.signal }));
   }
 
   /** Returns the result of a finished job. Throws `JobFailedError` unless it has succeeded. */
@@ -183,11 +208,8 @@ export class Client extends Calls {
       const [startOffset, started] = [offset, performance.now()];
       let failure: AttemptFailed | undefined;
       try {
-        for await (const { lines } of failover.replica.stream(
-          rpc.getJobLogs,
-          { id, stream: follow, offset, followRetries },
-          attempt,
-        )) {
+        const request = { id, stream: follow, offset, followRetries };
+        for await (const { lines } of read(failover.replica, rpc.getJobLogs, request, attempt)) {
           for (const line of lines.filter(({ lineNum }) => lineNum >= offset)) {
             offset = line.lineNum + 1n;
             yield line;
@@ -212,12 +234,121 @@ export class Client extends Calls {
     }
   }
 
-  /** Checks the names of a submission's options, and adds the caller's trace context. */
-  #completed(options: SubmitOptions): SubmitOptions {
-    refuseUnknown("job", options, SUBMIT_OPTIONS);
-    if (options.traceparent || !this.injectTrace) return options;
-    const carrier: Record<string, string> = {};
-    this.injectTrace(carrier);
-    return { ...options, traceparent: carrier.traceparent, tracestate: carrier.tracestate };
+  #prepare(action: string, parameters: JobParameters | undefined, options: SubmitOptions): Prepared {
+    const [encoded, key] = [this.#encode(options), options.idempotencyKey || randomUUID()];
+    const request = writeSubmission({ action, parameters, options: encoded }, key);
+    const mayShare = !options.uniqueKey && !options.after?.length && request.length <= limits.SHARED_REQUEST_BYTES_MAX;
+    return { request, key, mayShare, signal: options.signal, startedAt: performance.now() };
   }
+
+  /** Checks and encodes a submission's options other than its key, and adds the caller's trace context. */
+  #encode(given: SubmitOptions): Uint8Array {
+    refuseUnknown("job", given, SUBMIT_OPTIONS);
+    const { idempotencyKey, signal, ...options } = given;
+    if (!options.traceparent && this.injectTrace) {
+      const carrier: Record<string, string> = {};
+      this.injectTrace(carrier);
+      Object.assign(options, { traceparent: carrier.traceparent, tracestate: carrier.tracestate });
+    }
+    return Object.keys(options).length > 0 ? encodeOptions(fieldsOf(undefined, options)) : new Uint8Array();
+  }
+
+  #shouldShare({ mayShare }: Prepared): boolean {
+    const perRoundTrip = Math.min((this.#quickestMs ?? 0) / limits.REQUEST_COST_MS, limits.LONG_CALLS_MAX);
+    return mayShare && this.sharesRequests && this.#alone.submissions >= Math.max(limits.ALONE_MIN, perRoundTrip);
+  }
+
+  /** Returns the new job, or `undefined` if the call must make its own request. */
+  async #share(prepared: Prepared): Promise<v0.SubmittedJob | undefined> {
+    const shared = await this.#submissions.submit(this.token, prepared);
+    if (!shared.job) prepared.mayHaveApplied = shared.mayHaveApplied;
+    return shared.job;
+  }
+
+  async #submitAlone(prepared: Prepared): Promise<v0.Job> {
+    this.#alone.submissions++;
+    try {
+      return fromBinary(v0.JobSchema, await this.#timed(rpc.submitJob, prepared.request, prepared));
+    } finally {
+      this.#alone.submissions--;
+    }
+  }
+
+  async #timed(...call: Parameters<Calls["send"]>): Promise<Uint8Array> {
+    const started = performance.now();
+    const response = await this.send(...call);
+    this.#quickestMs = Math.min(this.#quickestMs ?? Infinity, performance.now() - started);
+    return response;
+  }
+
+  /** Waits for a job, on a shared stream if enough other waits are in progress. */
+  async #finished(id: string, options: WaitOptions, isOfBatch = false): Promise<JobRecord> {
+    const { followRetries = true, signal } = options;
+    signal?.throwIfAborted();
+    const isCrowded = this.sharesRequests && (isOfBatch || this.#alone.waits >= limits.ALONE_MIN);
+    if (followRetries && isCrowded && FULL_ID.test(id)) {
+      const record = await this.#sharedWaits().wait(id, signal);
+      if (record) return record;
+    }
+    this.#alone.waits++;
+    try {
+      return await this.#waitAlone(id, followRetries, signal);
+    } finally {
+      this.#alone.waits--;
+    }
+  }
+
+  #sharedWaits(): SharedWaits {
+    return this.#waitsByToken.getOrInsertComputed(this.token, (token) => {
+      const onIdle = () => this.#waitsByToken.delete(token);
+      return new SharedWaits((pending, signal) => this.#waitMessages(pending, { signal }, true), onIdle);
+    });
+  }
+
+  async #waitAlone(id: string, followRetries: boolean, signal: AbortSignal | undefined): Promise<JobRecord> {
+    const { input } = rpc.getJob;
+    const request = toBinary(input, create(input, { id, followRetries, wait: `${limits.HOLD_MS}ms` }));
+    for (let pauseMs = limits.BACKOFF_MIN_MS; ; pauseMs = Math.min(pauseMs * 1.5, limits.BACKOFF_MAX_MS)) {
+      const started = performance.now();
+      const response = await this.send(rpc.getJob, request, { signal, waitMs: limits.HOLD_MS }).catch((error) => {
+        if (!isRefused(error, "TOO_MANY_REQUESTS")) throw error;
+        return sleep(error.retryAfterMs ?? limits.BACKOFF_MAX_MS, signal);
+      });
+      if (!response) continue;
+      const record = new JobRecord(response);
+      if (record.isFinished) return record;
+      // A replica that has too many waiters responds at once.
+      await sleep(started + pauseMs - performance.now(), signal);
+    }
+  }
+
+  /** Yields each message for the ids in `pending`, or `undefined` after a failed attempt, until the caller has removed all. */
+  async *#waitMessages(
+    pending: Set<string> | Map<string, unknown>,
+    { followRetries = true, signal }: WaitOptions,
+    isShared = false,
+  ): AsyncGenerator<Waited[] | undefined> {
+    const [{ waitJobs }, attempt] = [v0.Waits.method, { signal, timeoutMs: undefined, silence: new Silence() }];
+    for (const failover = this.startFailover(signal); pending.size > 0;) {
+      const ids = pending.keys().take(limits.WAIT_IDS_MAX).toArray();
+      const request = toBinary(waitJobs.input, create(waitJobs.input, { ids, followRetries }));
+      try {
+        for await (const message of failover.replica.stream(pathOf(waitJobs), request, attempt)) {
+          yield readWaited(message);
+          failover.reset();
+        }
+      } catch (error) {
+        // Waits that share a stream can poll instead.
+        if (!(error instanceof AttemptFailed || (!isShared && isRefused(error, "TOO_MANY_REQUESTS")))) throw error;
+        await failover.advance(new AttemptFailed(error.message));
+        yield undefined;
+        await sleep(limits.BACKOFF_MIN_MS, signal);
+      }
+    }
+  }
+}
+
+function encodeOptions(fields: object): Uint8Array {
+  checkMessage(v0.SubmitJobRequestSchema, fields, "request");
+  return toBinary(v0.SubmitJobRequestSchema, create(v0.SubmitJobRequestSchema, fields));
 }

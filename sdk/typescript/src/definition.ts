@@ -9,7 +9,7 @@ import { MISFIT_ATTEMPTS_MAX, OTHER_CODE_SNOOZE_MS } from "./limits.js";
 import { type DefinitionOptions, PayloadFormat } from "./payload.js";
 import type { ScheduleOptions, SubmitOptions } from "./requests.js";
 import type { ServedRun } from "./run.js";
-import { SharedWaits } from "./shared-waits.js";
+import { backendOf } from "./test-state.js";
 import { onceDeployed } from "./undeclared.js";
 
 export type { JobUpdate } from "./handle.js";
@@ -55,23 +55,24 @@ export function defineJob<Payload = void, Output = void>(
   return {
     action,
     submit: async (client, payload, given) => {
-      const job = await onceDeployed(action, given, (it) => client.submit(action, format.write(payload), it));
-      return handleOf(format, client, job);
+      const backend = backendOf(client);
+      const job = await onceDeployed(action, given, (it) => backend.enqueue(action, format.write(payload), it));
+      return handleOf(format, backend, job);
     },
     submitAndWait: async (client, payload, given) => {
+      const backend = backendOf(client);
       const job = await onceDeployed(action, given, (it) =>
-        client.submitAndWait(action, format.write(payload), { ...it, followRetries: true }),
+        backend.submitAndWait(action, format.write(payload), { ...it, followRetries: true }),
       );
-      return outputOf<Output>(format, await client.resultOf(job));
+      return outputOf<Output>(format, await backend.resultOf(job));
     },
     submitAll: async (client, payloads, given) => {
-      const all = Array.from(payloads, (payload) => format.write(payload));
-      const ids = await onceDeployed(action, given, (it) => client.submitAll(action, all, it));
-      const waits = new SharedWaits(client);
-      return ids.map((id) => handleOf(format, client, { id }, waits));
+      const [backend, all] = [backendOf(client), Array.from(payloads, (payload) => format.write(payload))];
+      const ids = await onceDeployed(action, given, (it) => backend.submitAll(action, all, it));
+      return ids.map((id) => handleOf(format, backend, { id }));
     },
-    schedule: async (client, payload, given) => client.schedule(action, format.write(payload), given),
-    job: (client, id) => handleOf(format, client, { id }),
+    schedule: async (client, payload, given) => backendOf(client).schedule(action, format.write(payload), given),
+    job: (client, id) => handleOf(format, backendOf(client), { id }),
     handle: (handler, keys) => {
       const serve = async (run: ServedRun): Promise<unknown> => {
         const output = await handler(payloadOf(format, run), run);

@@ -1,9 +1,10 @@
 /** The failover state of one call: which replica to try next, and how much time is left. */
 
-import { setTimeout } from "node:timers/promises";
+import { setTimeout as pause } from "node:timers/promises";
+import { onAbort } from "./aborts.js";
 import { RefusedError, UnreachableError } from "./errors.js";
 import { AttemptFailed } from "./failure.js";
-import { BACKOFF_MAX_MS, BACKOFF_MIN_MS } from "./limits.js";
+import { ATTEMPT_TIMEOUT_MS, BACKOFF_MAX_MS, BACKOFF_MIN_MS, LEADER_BACKOFF_MS } from "./limits.js";
 import type { Hedging } from "./patience.js";
 import type { Replica } from "./replica.js";
 
@@ -20,9 +21,11 @@ export type Send<T> = (replica: Replica, attempt: { signal: AbortSignal; onSend:
 export class Failover {
   /** Whether an attempt may have taken effect besides the one whose outcome `race` has returned. */
   mayOtherHaveApplied = false;
-  #started = performance.now();
+  #started: number;
   readonly #failures = new Map<Replica, AttemptFailed>();
   #index: number;
+  /** Whether the call has left the client's replica to look for the leader. */
+  #isSearching = false;
   #attempts = 0;
   #pauseMs = BACKOFF_MIN_MS;
 
@@ -30,7 +33,9 @@ export class Failover {
     private readonly cluster: Cluster,
     private readonly timeoutMs: number,
     private readonly signal: AbortSignal | undefined,
+    startedAt = performance.now(),
   ) {
+    this.#started = startedAt;
     this.#index = cluster.current;
   }
 
@@ -44,6 +49,19 @@ export class Failover {
 
   get hasUntriedReplica(): boolean {
     return this.#attempts + 1 < this.cluster.replicas.length;
+  }
+
+  /**
+   * Starts a call that may be copied at the leader, which saves it and the later calls a hop. Until that is identified,
+   * it starts at an unidentified replica.
+   */
+  preferLeader(): void {
+    const [{ replicas }, { own, leader } = {}] = [this.cluster, this.replica.ids];
+    // The other address may be dead, so the call needs time for a second attempt.
+    if (!leader || own === leader || this.timeoutMs < 2 * ATTEMPT_TIMEOUT_MS) return;
+    const usable = replicas.filter(({ failedAt }) => performance.now() - failedAt > LEADER_BACKOFF_MS);
+    const next = usable.find(({ ids }) => ids?.own === leader) ?? usable.find(({ ids }) => !ids);
+    if (next) [this.#index, this.#isSearching] = [replicas.indexOf(next), true];
   }
 
   /** Restarts the timeout, after a stream has worked. */
@@ -72,8 +90,6 @@ export class Failover {
     };
     const original = ask(first);
     const copy = async () => {
-      if (extraMs === undefined) return original;
-      await sleep(extraMs + hedging.delayMs, ended.signal);
       while (!hedging.spend()) await sleep(BACKOFF_MIN_MS / 2, ended.signal);
       // A single address may be a proxy, which chooses another replica.
       for (let step = 1; step < Math.max(replicas.length, 2) && !ended.signal.aborted; step++) {
@@ -82,16 +98,25 @@ export class Failover {
       }
       return original;
     };
-    const end = () => ended.abort();
-    this.signal?.addEventListener("abort", end);
-    const { answer, isAnswered, index, number, ms } = await Promise.race([original, copy().catch(() => original)]);
-    this.signal?.removeEventListener("abort", end);
-    end();
+    const { promise: winner, resolve } = Promise.withResolvers<Awaited<typeof original>>();
+    void original.then(resolve);
+    let hasCopy = false;
+    const startCopy = () => {
+      hasCopy = true;
+      copy().then(resolve, () => {});
+    };
+    const timer = extraMs === undefined ? undefined : setTimeout(startCopy, extraMs + hedging.delayMs);
+    const stopWatching = onAbort(this.signal, () => ended.abort());
+    const { answer, isAnswered, index, number, ms } = await winner;
+    clearTimeout(timer);
+    stopWatching?.();
+    if (hasCopy) ended.abort();
     const isCopy = number !== first;
     open.delete(number);
     this.mayOtherHaveApplied ||= open.size > 0;
     if (isAnswered) hedging.record(extraMs !== undefined && extraMs < hedging.delayMs ? ms : undefined, isCopy);
-    if (isCopy) this.cluster.current = this.#index = index;
+    if (isCopy) this.replica.failedAt = performance.now();
+    if (isCopy || (isAnswered && this.#isSearching)) this.cluster.current = this.#index = index;
     return answer;
   }
 
@@ -101,6 +126,7 @@ export class Failover {
     const { replicas } = this.cluster;
     // An attempt that the overall timeout cut short is less informative than the previous error.
     if (this.remainingMs > 0 || !this.#failures.has(this.replica)) this.#failures.set(this.replica, failure);
+    this.replica.failedAt = performance.now();
     const next = (this.#index + 1) % replicas.length;
     if (this.cluster.current === this.#index) this.cluster.current = next;
     this.#index = next;
@@ -121,5 +147,5 @@ export class Failover {
 
 /** Pauses, and throws the signal's own reason if it is aborted. */
 export async function sleep(ms: number, signal: AbortSignal | undefined): Promise<void> {
-  if (ms > 0) await setTimeout(ms, undefined, { signal }).catch(() => signal?.throwIfAborted());
+  if (ms > 0) await pause(ms, undefined, { signal }).catch(() => signal?.throwIfAborted());
 }

@@ -40,14 +40,13 @@ export function handleOf<Output, Payload>(
   format: PayloadFormat<Payload>,
   client: Client,
   { id, existing = false }: { id: string; existing?: boolean },
-  waits: Pick<Client, "result"> = client,
 ): JobHandle<Output, Payload> {
   const job = (options?: CallOptions) => client.job(id, { ...options, followRetries: true });
   return {
     id,
     existing,
     job,
-    result: async (options) => outputOf<Output>(format, await waits.result(id, options)),
+    result: async (options) => outputOf<Output>(format, await client.result(id, options)),
     status: async (options) => (await job(options)).status,
     progress: async (options) => (await job(options)).progress,
     cancel: (options) => client.cancel(id, options),
@@ -72,8 +71,8 @@ export function handleOf<Output, Payload>(
 
 /** Returns the value of a handler. */
 export function outputOf<Output>({ version }: { version: number }, result: Result): Output {
-  const { id, action, resultEncoding } = result.job;
-  const written = versionOf(resultEncoding) ?? version;
+  const written = versionOf(result.encoding) ?? version;
   if (written <= version) return result.json<Output>();
+  const { id, action } = result.job;
   throw new TypeError(`the result of job ${id} has version ${written}, but this code of ${action} has ${version}`);
 }

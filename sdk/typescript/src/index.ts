@@ -5,7 +5,7 @@ export { Client, type JobFilter, type LogOptions, type WaitOptions } from "./cli
 export { NoRetry, RetryAfter, Snooze } from "./control.js";
 export * from "./definition.js";
 export * from "./errors.js";
-export type { Cron, Job, LogLine, Progress, WaitedJob } from "./gen/index.js";
+export type { Cron, Job, LogLine, Progress, SubmittedJob, WaitedJob } from "./gen/index.js";
 export type { Duration } from "./options.js";
 export type { JobParameters, RetryOptions, ScheduleOptions, SubmitOptions } from "./requests.js";
 export { Result } from "./result.js";

@@ -21,6 +21,8 @@ export const HEDGE_MS_PER_BYTE = 0.004;
 /** The answers that pay for a copy which did not help, and the copies that can be sent before they are paid for. */
 export const HEDGE_COST = 10;
 export const HEDGE_BURST = 20;
+/** How long a failed address is skipped when looking for the leader. It may be unreachable from this client. */
+export const LEADER_BACKOFF_MS = 60_000;
 /** A stream moves to another replica after this long without a message. Replicas send a heartbeat every 500 ms. */
 export const STREAM_IDLE_MS = 1_200;
 /** How long one request waits for a job. A silent replica is noticed only afterwards. */
@@ -31,6 +33,20 @@ export const SUBMIT_WAIT_MS = 500;
 export const LONG_CALLS_MAX = 100;
 /** The ids that the API accepts in one wait. */
 export const WAIT_IDS_MAX = 10_000;
+/** The submissions, and the waits, that get their own requests before further ones share. A lone request is quickest. */
+export const ALONE_MIN = 4;
+/** The CPU time of such a request. Sharing can add a round trip, so a distant client makes as many as fit into one. */
+export const REQUEST_COST_MS = 0.5;
+/** The jobs and the bytes at which a shared submission is full. A larger request than the last limit goes alone. */
+export const SHARED_JOBS_MAX = 1000;
+export const SHARED_BYTES_MAX = 1 << 20;
+export const SHARED_REQUEST_BYTES_MAX = 64 << 10;
+/** The streams of shared waits from which a new one takes over others. */
+export const STREAMS_MAX = 16;
+/** How long such a stream keeps an id that no caller waits for any more. Dropping it means sending all others again. */
+export const ABANDONED_MS = 1_000;
+/** The bytes that a replica may send ahead. HTTP/2's default of 64 KiB costs a round trip for a few large jobs. */
+export const WINDOW_BYTES = 1 << 20;
 /** The largest response. The declarations of a large cluster arrive in one message. */
 export const RESPONSE_BYTES_MAX = 64 << 20;
 /** Errors are sent in headers, and one that lists the problems of a jobs file can be long. */
@@ -57,6 +73,21 @@ export const TRANSPORT_FLUSH_MS = 10_000;
 export const TRANSPORT_WRITE_MS = 250;
 /** The default number of an application's jobs that one process runs. It bounds leaks. */
 export const APPLICATION_REUSE = 1000;
+/** The cluster's limits that eager mode applies. The large ones hold with `large_values`, as in an application. */
+export const VARIABLE_BYTES_MAX = 128 << 10;
+export const PARAMETERS_BYTES_MAX = 256 << 10;
+export const LARGE_PARAMETERS_BYTES_MAX = (1 << 20) + (128 << 10);
+export const RESULT_BYTES_MAX = 64 << 10;
+export const LARGE_RESULT_BYTES_MAX = 1 << 20;
+export const BATCH_BYTES_MAX = 4 << 20;
+export const BATCH_JOBS_MAX = 10_000;
+/** The attempts after which a snooze counts as a failure in eager mode, where no time passes. */
+export const EAGER_ATTEMPTS_MAX = 1000;
+/** The ports for a test cluster. They are below Linux's ephemeral range, so no outgoing connection takes one. */
+export const TEST_PORT_FIRST = 20_000;
+export const TEST_PORTS = 12_000;
+/** How long a test cluster may take to start on a busy machine. */
+export const TEST_CLUSTER_TIMEOUT_MS = 120_000;
 /** The schedules that `deploy` names. An application may have one for each of its users. */
 export const WARNINGS_MAX = 20;
 /** The number of files that a worker watches. */

@@ -1,18 +1,11 @@
 /** The connections to one replica, and single attempts over them. */
 
-import type { ClientSessionRequestOptions, OutgoingHttpHeaders } from "node:http2";
 import { connect, isIP, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
-import type {
-  DescMessage,
-  DescMethodStreaming,
-  DescMethodUnary,
-  MessageInitShape,
-  MessageShape,
-} from "@bufbuild/protobuf";
-import type { Transport } from "@connectrpc/connect";
-import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
+import { Http2SessionManager } from "@connectrpc/connect-node";
+import { onAbort } from "./aborts.js";
 import { StintError } from "./errors.js";
+import { Exchange } from "./exchange.js";
 import { AttemptFailed, classify, nodeCode } from "./failure.js";
 import * as limits from "./limits.js";
 import type { Silence } from "./patience.js";
@@ -20,10 +13,11 @@ import type { Settings } from "./settings.js";
 
 interface Connection {
   session: Http2SessionManager;
-  transport: Transport;
   /** Ends the session and its socket, which would otherwise keep the process alive while it connects. */
   abort: (reason?: Error) => void;
   calls: number;
+  /** When the last data arrived, by `performance.now`. */
+  answeredAt: number;
 }
 
 export interface Attempt {
@@ -38,9 +32,15 @@ export interface Attempt {
 }
 
 export class Replica {
+  /** Its own id and the leader's, from its last response. An id that it does not report is empty. */
+  ids: { own: string; leader: string } | undefined;
+  /** When it last failed or was overtaken by a copy, by `performance.now`. */
+  failedAt = -Infinity;
   /** Short calls share the first connection. Long ones use the others, so that they cannot block it. */
   readonly #connections: Connection[] = [];
   readonly #settings: Settings;
+  readonly #host: string;
+  readonly #pathPrefix: string;
   #isClosed = false;
 
   constructor(
@@ -48,69 +48,69 @@ export class Replica {
     settings: Settings,
   ) {
     this.#settings = settings;
+    const { host, pathname } = new URL(url);
+    [this.#host, this.#pathPrefix] = [host, pathname.replace(/\/$/, "")];
     this.#add();
   }
 
-  async unary<I extends DescMessage, O extends DescMessage>(
-    method: DescMethodUnary<I, O>,
-    request: MessageInitShape<I>,
-    { signal, timeoutMs, isLong = false, onSend }: Attempt,
-  ): Promise<MessageShape<O>> {
-    const connection = this.#acquire(isLong);
+  async unary(path: string, request: Uint8Array, attempt: Attempt): Promise<Uint8Array> {
+    const { signal, timeoutMs, isLong = false } = attempt;
+    const [connection, exchange] = [this.#acquire(isLong), new Exchange()];
+    const end = (reason: string) => exchange.end(new AttemptFailed(reason, exchange.isSent));
+    const stopWatching = onAbort(signal, () => end("aborted"));
+    let timer: NodeJS.Timeout | undefined;
     try {
-      const leftMs = await this.#connect(connection, signal, timeoutMs);
+      const leftMs = isInUse(connection) ? timeoutMs : await this.#connect(connection, signal, timeoutMs);
       if (signal?.aborted) throw new AttemptFailed("aborted");
-      onSend?.();
-      return (await connection.transport.unary(method, signal, leftMs, this.#headers, request)).message;
+      if (leftMs) timer = setTimeout(end, leftMs, "the operation timed out");
+      this.#start(connection, exchange, path, request, { ...attempt, timeoutMs: leftMs });
+      const response = await exchange.next();
+      if (!response || (await exchange.next())) throw new Error("the response does not have exactly one message");
+      const { "stint-replica": own = "", "stint-leader": leader = "" } = exchange.headers;
+      this.ids = { own: `${own}`, leader: `${leader}` };
+      return response;
     } catch (error) {
       throw classify(error);
     } finally {
+      clearTimeout(timer);
+      stopWatching?.();
+      exchange.end();
       connection.calls--;
     }
   }
 
-  async *stream<I extends DescMessage, O extends DescMessage>(
-    method: DescMethodStreaming<I, O>,
-    request: MessageInitShape<I>,
-    { signal, timeoutMs, silence }: Attempt,
-  ): AsyncGenerator<MessageShape<O>> {
+  async *stream(path: string, request: Uint8Array, attempt: Attempt): AsyncGenerator<Uint8Array> {
+    const { signal, silence } = attempt;
     signal?.throwIfAborted();
-    const connection = this.#acquire(true);
-    // Connect leaves a stream open if its reader stops early.
-    const controller = new AbortController();
-    const abort = () => controller.abort();
-    signal?.addEventListener("abort", abort);
-    const input = (async function* () {
-      yield request;
-    })();
-    let messages: AsyncIterator<MessageShape<O>> | undefined;
-    const watchSilence = () => (silence ? setTimeout(abort, silence.timeoutMs) : undefined);
-    let timer = watchSilence();
+    const [connection, exchange] = [this.#acquire(true), new Exchange()];
+    let [isSilent, timer]: [boolean, NodeJS.Timeout?] = [false];
+    const watchSilence = () => {
+      timer = setTimeout(() => {
+        isSilent = true;
+        exchange.end(new AttemptFailed("the stream has gone silent"));
+      }, silence?.timeoutMs);
+    };
+    const stopWatching = onAbort(signal, () => exchange.end());
     try {
-      const leftMs = await this.#connect(connection, controller.signal, timeoutMs);
-      const headers = { ...this.#headers, ...(silence && { "stint-heartbeats": "1" }) };
-      const response = await connection.transport.stream(method, controller.signal, leftMs, headers, input);
-      messages = response.message[Symbol.asyncIterator]();
-      for (let next = await messages.next(); !next.done; next = await messages.next()) {
+      if (silence) watchSilence();
+      if (!isInUse(connection)) await this.#connect(connection, signal, silence?.timeoutMs);
+      signal?.throwIfAborted();
+      this.#start(connection, exchange, path, request, attempt);
+      for (let message = await exchange.next(); message && !signal?.aborted; message = await exchange.next()) {
         clearTimeout(timer);
         if (silence) silence.attempts = 0;
-        yield next.value;
-        timer = watchSilence();
+        yield message;
+        if (silence) watchSilence();
       }
+      signal?.throwIfAborted();
     } catch (error) {
       signal?.throwIfAborted();
-      if (!(silence && controller.signal.aborted)) throw classify(error);
-      silence.attempts++;
-      throw new AttemptFailed("the stream has gone silent");
+      if (silence && isSilent) silence.attempts++;
+      throw classify(error);
     } finally {
       clearTimeout(timer);
-      signal?.removeEventListener("abort", abort);
-      abort();
-      // Only a failed read clears Connect's timer, which would keep the process alive.
-      const drain = async () => {
-        while (messages && !(await messages.next()).done);
-      };
-      await drain().catch(() => {});
+      stopWatching?.();
+      exchange.end();
       connection.calls--;
     }
   }
@@ -120,9 +120,28 @@ export class Replica {
     for (const { abort } of this.#connections) abort();
   }
 
-  get #headers(): Record<string, string> {
+  #start(connection: Connection, exchange: Exchange, path: string, request: Uint8Array, attempt: Attempt): void {
+    const { session } = connection;
+    // Node.js would drop the brackets of an IPv6 address from the authority, which makes it invalid.
+    const headers: Record<string, string> = {
+      ":authority": this.#host,
+      "content-type": "application/grpc",
+      te: "trailers",
+    };
     const token = this.#settings.token();
-    return token ? { authorization: `Bearer ${token}` } : {};
+    if (token) headers.authorization = `Bearer ${token}`;
+    if (attempt.timeoutMs) headers["grpc-timeout"] = `${attempt.timeoutMs}m`;
+    if (attempt.silence) headers["stint-heartbeats"] = "1";
+    session
+      .request("POST", this.#pathPrefix + path, headers, {})
+      .then((stream) => {
+        exchange.start(stream, request, () => {
+          connection.answeredAt = performance.now();
+          session.notifyResponseByteRead(stream);
+        });
+        if (exchange.isSent) attempt.onSend?.();
+      })
+      .catch((error) => exchange.end(connectFailure(error)));
   }
 
   #acquire(isLong: boolean): Connection {
@@ -142,11 +161,11 @@ export class Replica {
     const { promise: gaveUp, resolve } = Promise.withResolvers<undefined>();
     const giveUp = () => resolve(undefined);
     const timer = setTimeout(giveUp, Math.min(timeoutMs ?? limitMs, limitMs));
-    signal?.addEventListener("abort", giveUp);
+    const stopWatching = onAbort(signal, giveUp);
     const state = await Promise.race([session.connect(), gaveUp]);
     // A pending promise would cost a job that makes this call a garbage collection in `Leftovers`.
     giveUp();
-    signal?.removeEventListener("abort", giveUp);
+    stopWatching?.();
     clearTimeout(timer);
     const tookMs = Math.floor(performance.now() - started);
     if (state === "error") throw connectFailure(session.error());
@@ -178,32 +197,28 @@ export class Replica {
       socket = isTls ? connectTls({ ...target, secureContext, servername, ALPNProtocols: ["h2"] }) : connect(target);
       return socket;
     };
-    const session = new SessionManager(
+    const session = new Http2SessionManager(
       this.url,
       { pingIntervalMs: limits.KEEPALIVE_MS, pingTimeoutMs: limits.KEEPALIVE_MS },
       {
         createConnection,
         maxSessionMemory: limits.SESSION_MEGABYTES_MAX,
-        settings: { maxHeaderListSize: limits.HEADER_BYTES_MAX },
+        settings: { maxHeaderListSize: limits.HEADER_BYTES_MAX, initialWindowSize: limits.WINDOW_BYTES },
       },
     );
-    const options = { baseUrl: this.url, sessionManager: session, readMaxBytes: limits.RESPONSE_BYTES_MAX };
     const abort = (reason?: Error) => {
       isAborted = true;
       session.abort(reason);
       socket?.destroy();
     };
-    return { session, abort, transport: createGrpcTransport({ ...options, acceptCompression: [] }), calls: 0 };
+    return { session, abort, calls: 0, answeredAt: -Infinity };
   }
 }
 
-/** Sets the authority of each request. Node.js would drop the brackets of an IPv6 address, which makes it invalid. */
-class SessionManager extends Http2SessionManager {
-  readonly #host = new URL(this.authority).host;
-
-  override request(method: string, path: string, headers: OutgoingHttpHeaders, options: ClientSessionRequestOptions) {
-    return super.request(method, path, { ...headers, ":authority": this.#host }, options);
-  }
+/** Detects a connection that is open, and has answered so recently that Connect will not check it before a call. */
+function isInUse({ session, answeredAt }: Connection): boolean {
+  const state = session.state();
+  return (state === "open" || state === "idle") && performance.now() - answeredAt < limits.KEEPALIVE_MS / 2;
 }
 
 function connectFailure(error: unknown): AttemptFailed {

@@ -5,16 +5,37 @@ import { readFile, stat } from "node:fs/promises";
 import { decode } from "./encoding.js";
 import { JobFailedError, ResultElsewhereError } from "./errors.js";
 import type { Job } from "./gen/index.js";
+import type { JobRecord } from "./wire.js";
+
+const decoder = new TextDecoder();
 
 /** The data that a successful job wrote to `STINT_RESULT`. */
 export class Result {
+  #job: Job | JobRecord;
+
   private constructor(
-    readonly job: Job,
+    job: Job | JobRecord,
     readonly bytes: Uint8Array,
-  ) {}
+  ) {
+    this.#job = job;
+  }
+
+  get job(): Job {
+    if ("decode" in this.#job) this.#job = this.#job.decode();
+    return this.#job;
+  }
+
+  /** The job's `resultEncoding`. */
+  get encoding(): string {
+    return this.#job.resultEncoding;
+  }
 
   /** Returns the result of a finished job. Throws `JobFailedError` unless its status is `done`. */
-  static async of(job: Job): Promise<Result> {
+  static async of(job: Job | JobRecord): Promise<Result> {
+    if ("decode" in job) {
+      const isInline = job.status === "done" && !job.hasReference;
+      return isInline ? new Result(job, new Uint8Array(job.result)) : Result.of(job.decode());
+    }
     if (job.status !== "done") throw new JobFailedError(job);
     if (!job.resultReference) return new Result(job, new TextEncoder().encode(job.result));
     const { location, bytes, sha256 } = job.resultReference;
@@ -26,11 +47,11 @@ export class Result {
   }
 
   text(): string {
-    return new TextDecoder().decode(this.bytes);
+    return decoder.decode(this.bytes);
   }
 
   /** Parses the result as JSON, without validating its type. A job without a result gives `undefined`. */
   json<T = unknown>(): T {
-    return decode(this.text(), this.job.resultEncoding) as T;
+    return decode(this.text(), this.encoding) as T;
   }
 }

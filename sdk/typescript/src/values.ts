@@ -103,12 +103,18 @@ class Converter {
     if (Object.getOwnPropertySymbols(value).some((key) => Object.prototype.propertyIsEnumerable.call(value, key))) {
       throw this.#refusal("an object with a symbol as a key");
     }
-    const members = Object.entries(value).filter(([, each]) => each !== undefined);
-    const parts = members.map(([key, each]) => [key, this.#convertPart(key, each)] as const);
-    const data = Object.fromEntries(parts.map(([key, { data }]) => [key, data]));
-    const trees = parts.flatMap(([key, { tree }]) => (tree ? [[key, tree] as const] : []));
+    const [data, parts, trees]: [Record<string, unknown>, Converted[], [string, Tree][]] = [{}, [], []];
+    for (const [key, each] of Object.entries(value)) {
+      if (each === undefined) continue;
+      const part = this.#convertPart(key, each);
+      // Assigning this key would replace the prototype.
+      if (key === "__proto__") Object.defineProperty(data, key, { value: part.data, enumerable: true });
+      else data[key] = part.data;
+      parts.push(part);
+      if (part.tree) trees.push([key, part.tree]);
+    }
     if (!trees[0]) return { data };
-    const isDictionary = parts.length >= DICTIONARY_KEYS_MIN && !treeOfItems(parts.map(([, part]) => part)).at;
+    const isDictionary = parts.length >= DICTIONARY_KEYS_MIN && !treeOfItems(parts).at;
     return { data, tree: isDictionary ? { rest: trees[0][1] } : { fields: Object.fromEntries(trees) } };
   }
 

@@ -1,7 +1,8 @@
 """Python client for stint, a distributed job scheduler. Start with `Client`, `AsyncClient` or `job`.
 
 All logic is written once, as coroutines. `_calls` picks a replica and decides whether to retry, and `_jobs`, `_waits`,
-`_crons` and `_watch` build on it. Only `_transport` distinguishes grpcio's blocking and asyncio APIs.
+`_crons` and `_watch` build on it. Concurrent calls meet in `_shared_submissions` and `_shared_waits`.
+Only `_transport` distinguishes grpcio's blocking and asyncio APIs.
 """
 
 from . import errors, v0

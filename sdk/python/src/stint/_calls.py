@@ -66,6 +66,18 @@ class Calls:
         self, method: Unary[Request, Response], request: Request, *, timeout: float | None = None
     ) -> Response:
         """Makes any unary call, such as `call(rpc.Queues.PauseQueue, v0.PauseQueueRequest(action="scan"))`."""
+        return await self._call(method, request, timeout)
+
+    async def _call(
+        self,
+        method: Unary[Request, Response],
+        request: Request,
+        timeout: float | None,
+        *,
+        may_have_applied: bool = False,
+        is_shared: bool = False,
+    ) -> Response:
+        """A request that `is_shared` by several calls ends at any refusal, which may concern only one of them."""
         self._follow_defaults()
         self._check_submissions(request)
         request = retry.with_key(request)
@@ -78,7 +90,6 @@ class Calls:
         # A late copy of any other write could undo a later call.
         may_copy = method.is_read or is_keyed
         held = retry.held_seconds(request) if may_copy else None
-        may_have_applied = False
         while True:
             try:
                 is_trusted = is_safe and failover.replica.is_up and (may_copy or self._hedging.is_busy())
@@ -93,7 +104,7 @@ class Calls:
                 self._record_response(failover)
                 may_have_applied |= failover.may_other_have_applied
                 refusal.is_repetition = may_have_applied
-                if not may_have_applied or refusal.retry_after is None:
+                if is_shared or not may_have_applied or refusal.retry_after is None:
                     raise
                 # A temporary refusal does not reveal whether the earlier attempt was applied.
                 failure = AttemptFailed(str(refusal))

@@ -83,6 +83,7 @@ class Client:
     stream = iterating(AsyncClient.stream)
 
     submit = blocking(AsyncClient.submit)
+    enqueue = blocking(AsyncClient.enqueue)
     submit_all = blocking(AsyncClient.submit_all)
     submit_and_wait = blocking(AsyncClient.submit_and_wait)
     job = blocking(AsyncClient.job)

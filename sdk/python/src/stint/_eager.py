@@ -24,10 +24,11 @@ from ._frameworks import uses_django
 from ._refusals import check_batch, check_submission, invalid, refusal
 from ._result import job_failed
 from ._settings import missing_submits
+from ._shared_waits import Outcome
 from ._signature import Signature, variables_of
 from ._submission import Submission, batch, submission
 from ._values import set_variables
-from ._waits import Deadline, Outcome
+from ._waits import Deadline
 
 
 @dataclass(frozen=True)
@@ -143,6 +144,11 @@ class EagerClient(AsyncClient):
         if job.parent and job.status != "done":
             job.parent._failed_children += 1
         return job._record
+
+    async def enqueue(
+        self, action: str, parameters: Mapping[str, str] | None = None, **options: Unpack[Submission]
+    ) -> v0.SubmittedJob:
+        return v0.SubmittedJob(id=(await self.submit(action, parameters, **options)).id)
 
     async def submit_and_wait(
         self,

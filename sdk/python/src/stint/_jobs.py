@@ -9,20 +9,28 @@ from typing import Unpack
 from . import _limits as limits
 from . import _values as values
 from . import errors, v0
-from ._calls import Calls
 from ._failure import AttemptFailed
 from ._patience import Silence
+from ._shared_submissions import SharedSubmissions
 from ._submission import Submission, batch, submission
 from ._waits import is_over
 from .v0 import rpc
 
 
-class Jobs(Calls):
+class Jobs(SharedSubmissions):
     async def submit(
         self, action: str, parameters: Mapping[str, str] | None = None, **options: Unpack[Submission]
     ) -> v0.Job:
         """Submits a job exactly once, even if the request is retried. Omitted options use the action's defaults."""
         return await self.call(rpc.Jobs.SubmitJob, submission(action, parameters, options))
+
+    async def enqueue(
+        self, action: str, parameters: Mapping[str, str] | None = None, **options: Unpack[Submission]
+    ) -> v0.SubmittedJob:
+        """Like `submit`, but returns only the job's `id` and `existing`, so concurrent calls can share a request."""
+        call = self._submitting(submission(action, parameters, options))
+        job = await self._submit_shared(call) or await self._submit_alone(call)
+        return v0.SubmittedJob(id=job.id, existing=job.existing)
 
     async def submit_all(
         self, action: str, parameters: Iterable[Mapping[str, str]], **options: Unpack[Submission]

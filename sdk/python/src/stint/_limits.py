@@ -43,6 +43,18 @@ HOLD = 2.0
 SUBMIT_HOLD = 0.5
 # The number of held calls of one client. Further waiters poll, so that a connection's streams are never used up.
 HOLDS_MAX = 100
+# The submissions, and the waits, that get their own requests before further ones share. A lone request is quickest.
+ALONE_MIN = 4
+# The CPU time of such a request. Sharing can add a round trip, so a distant client makes as many as fit into one.
+REQUEST_COST = 0.0005
+# The jobs and the bytes at which a shared submission is full. A larger request than the last limit goes alone.
+SHARED_JOBS_MAX = 1000
+SHARED_BYTES_MAX = 1 << 20
+SHARED_REQUEST_BYTES_MAX = 64 << 10
+# The streams of shared waits from which a new one takes over others.
+STREAMS_MAX = 16
+# How long such a stream keeps an id that no caller waits for any more. Dropping it means sending all others again.
+ABANDONED = 1.0
 # The number of ids in one wait stream, which is the API's limit.
 WAIT_IDS_MAX = 10_000
 # The size of the environment variable that carries an argument, which is Linux's limit.

@@ -139,7 +139,7 @@ class Submitter(ABC, Generic[P, R]):
         return await send(options)
 
     async def _submit(self, client: AsyncClient, parameters: dict[str, str], options: Submission) -> AsyncHandle[R]:
-        job = await self._once_deployed(client, options, lambda it: client.submit(self.name, parameters, **it))
+        job = await self._once_deployed(client, options, lambda it: client.enqueue(self.name, parameters, **it))
         return AsyncHandle(job.id, client, self, job.existing)
 
     def _encode_mapping(self, arguments: Any) -> dict[str, str]:

@@ -4,11 +4,13 @@ The blocking transport never suspends, so the coroutines above it run to complet
 """
 
 import asyncio
+import contextvars
 import sys
 import threading
 import time
 from collections import Counter
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Callable, Coroutine
+from concurrent.futures import Future
 from contextlib import closing, suppress
 from typing import Any
 
@@ -54,6 +56,7 @@ class Transport:
         self._lock = threading.RLock()
         self._channels: dict[object, Any] = {}
         self._calls_by_channel: Counter[object] = Counter()
+        self._tasks: set[asyncio.Task[None]] = set()
         self.is_closed = False
 
     def start(self, replica: Replica, path: str, request: bytes, timeout: float) -> Attempt:
@@ -104,28 +107,85 @@ class Transport:
         await self._end_call(attempt.replica, attempt.channel, is_stuck=is_stuck)
 
     async def stream(
-        self, replica: Replica, path: str, request: bytes, timeout: float | None = None, silence: Silence | None = None
+        self,
+        replica: Replica,
+        path: str,
+        request: bytes,
+        timeout: float | None = None,
+        silence: Silence | None = None,
+        on_open: Callable[[Callable[[], object]], None] | None = None,
     ) -> AsyncGenerator[bytes, None]:
-        """With `silence`, the stream also has empty messages, and fails if even those stay out."""
-        # Each stream gets its own connection, because 128 would fill a shared one and block all other calls.
-        owner = object()
-        method = self._channel(replica, owner).unary_stream(replica.prefix + path)
+        """With `silence`, the stream also has empty messages, and fails if even those stay out.
+
+        `on_open` gets a function that cancels the stream. A client has few such streams, and opens them often.
+        """
+        # Any other stream gets its own connection, because 128 would fill a shared one and block all other calls.
+        owner, call = replica if on_open else object(), None
+        with self._lock:
+            channel = self._channel(replica, owner)
+            self._calls_by_channel[channel] += 1
+        method, is_stuck = channel.unary_stream(replica.prefix + path), False
         metadata = (*self._metadata, ("stint-heartbeats", "1")) if silence else self._metadata
         try:
             call = method(request, timeout=timeout, metadata=metadata)
+            if on_open:
+                on_open(call.cancel)
             with closing(Reader(call, is_blocking=self._is_blocking)) as reader:
                 while (message := await reader.next(silence.timeout() if silence else None)) is not None:
                     if silence:
                         silence.attempts = 0
                     yield message
         except grpc.RpcError as error:
-            raise classify(error) from None
+            failure = classify(error)
+            is_stuck = str(failure).startswith("failed to connect") and not GRPC_RECONNECTS
+            raise failure from None
         except TimeoutError:
             if silence:
                 silence.attempts += 1
             raise AttemptFailed("the stream has gone silent") from None
         finally:
-            await self._release(owner)
+            if call is not None and on_open:
+                call.cancel()
+            await self._end_call(replica, channel, is_stuck=is_stuck)
+            if not on_open:
+                await self._release(owner)
+
+    def caller(self) -> object:
+        """Returns a value that is equal for the calls that have the same credentials."""
+        return self._metadata
+
+    def future(self) -> Any:
+        """Returns a future for `resolve` and `outcome`."""
+        return Future() if self._is_blocking else asyncio.get_running_loop().create_future()
+
+    async def outcome(self, future: Any, seconds: float | None) -> Any:
+        """Returns or raises the value of a future. Raises `TimeoutError` after `seconds`."""
+        if self._is_blocking:
+            value = future.result(seconds)
+        else:
+            async with asyncio.timeout(seconds):
+                value = await future
+        if isinstance(value, Exception):
+            raise value
+        return value
+
+    def spawn(self, work: Coroutine[Any, Any, None], on_end: Callable[[], None]) -> Callable[[], object]:
+        """Starts work that outlasts its caller, in a task or a thread. Returns a function that cancels a task."""
+        if not self._is_blocking:
+            self._tasks.add(task := asyncio.create_task(work))
+            task.add_done_callback(self._tasks.discard)
+            task.add_done_callback(lambda _: on_end())
+            return task.cancel
+
+        def run() -> None:
+            try:
+                with suppress(StopIteration):
+                    work.send(None)
+            finally:
+                on_end()
+
+        threading.Thread(target=contextvars.copy_context().run, args=[run], name="stint-shared", daemon=True).start()
+        return lambda: None
 
     async def sleep(self, seconds: float) -> None:
         if self._is_blocking:
@@ -177,3 +237,9 @@ class Transport:
             closed = channel.close()
             if not self._is_blocking:
                 await closed
+
+
+def resolve(future: Any, value: object) -> None:
+    """Completes a future, unless it has a value or its caller was canceled."""
+    if not future.done():
+        future.set_result(value)

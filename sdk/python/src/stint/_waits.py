@@ -2,24 +2,24 @@
 
 import asyncio
 import math
+import re
 import time
 from collections.abc import AsyncGenerator, Iterable, Mapping
 from contextlib import aclosing, suppress
-from itertools import islice
-from typing import Unpack
+from typing import Any, Unpack
 
 from . import _limits as limits
 from . import errors, v0
-from ._calls import Calls
 from ._failure import AttemptFailed
 from ._patience import Silence
 from ._result import job_failed, read_referenced
 from ._settings import Replica
+from ._shared_submissions import SharedSubmissions
+from ._shared_waits import Group, Outcome, SharedWaits
 from ._submission import Submission, submission
 from .v0 import rpc
 
-# A requested id with its finished job, or with `None` if there is no such job.
-Outcome = tuple[str, v0.Job | None]
+FULL_ID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 
 
 def is_over(job: v0.Job) -> bool:
@@ -44,7 +44,12 @@ class Deadline:
         return error
 
 
-class Waits(Calls):
+class Waits(SharedSubmissions):
+    def _configure(self) -> None:
+        super()._configure()
+        self._waiting_alone: set[Deadline] = set()
+        self._shared_waits = SharedWaits(self._transport)
+
     async def submit_and_wait(
         self,
         action: str,
@@ -54,13 +59,16 @@ class Waits(Calls):
         follow_retries: bool = True,
         **options: Unpack[Submission],
     ) -> v0.Job:
-        """Combines `submit` and `wait`. A short job takes one request."""
+        """Combines `submit` and `wait`. A short job takes one request, or concurrent ones share two."""
         deadline, request = Deadline(timeout), submission(action, parameters, options)
+        call = self._submitting(request)
+        if follow_retries and (shared := await self._submit_shared(call)):
+            return await self._wait(shared.id, deadline, follow_retries, is_of_batch=True)
         request.follow_retries = follow_retries
         if is_held := self._holds.acquire(blocking=False):
             request.wait = f"{int(min(limits.SUBMIT_HOLD, self._timeout / 4, deadline.remaining()) * 1000)}ms"
         try:
-            job = await self.call(rpc.Jobs.SubmitJob, request)
+            job = await self._submit_alone(call)
         finally:
             if is_held:
                 self._holds.release()
@@ -78,7 +86,36 @@ class Waits(Calls):
         """
         return await self._wait(id, Deadline(timeout), follow_retries)
 
-    async def _wait(self, id: str, deadline: Deadline, follow_retries: bool) -> v0.Job:
+    async def _wait(self, id: str, deadline: Deadline, follow_retries: bool, *, is_of_batch: bool = False) -> v0.Job:
+        self._follow_defaults()
+        is_crowded = is_of_batch or len(self._waiting_alone) >= limits.ALONE_MIN
+        may_share = is_crowded and follow_retries and deadline.remaining() and FULL_ID.fullmatch(id)
+        if may_share and (job := await self._wait_shared(id, deadline)):
+            return job
+        try:
+            self._waiting_alone.add(deadline)
+            return await self._wait_alone(id, deadline, follow_retries)
+        finally:
+            self._waiting_alone.discard(deadline)
+
+    async def _wait_shared(self, id: str, deadline: Deadline) -> v0.Job | None:
+        while seconds := deadline.remaining():
+            try:
+                return await self._shared_waits.wait(id, None if seconds == math.inf else seconds, self._read_group)
+            except TimeoutError:
+                break
+            except errors.Unreachable:
+                if deadline.timeout is None:
+                    raise
+                await self._transport.sleep(limits.BACKOFF_MIN)
+        if is_over(job := await self._last_known(id, follow_retries=True)):
+            return job
+        raise deadline.exceeded(job)
+
+    def _read_group(self, group: Group) -> AsyncGenerator[list[Outcome] | None, None]:
+        return self._messages(group.waiters, Deadline(None), follow_retries=True, group=group)
+
+    async def _wait_alone(self, id: str, deadline: Deadline, follow_retries: bool) -> v0.Job:
         pause = limits.BACKOFF_MIN
         job, was_held = await self._get_when_finished(id, follow_retries, deadline, self._timeout)
         while not is_over(job):
@@ -143,23 +180,33 @@ class Waits(Calls):
         self, ids: Iterable[str], deadline: Deadline, follow_retries: bool
     ) -> AsyncGenerator[Outcome, None]:
         pending = dict.fromkeys(ids)
+        async with aclosing(self._messages(pending, deadline, follow_retries)) as messages:
+            async for outcomes in messages:
+                for id, job in outcomes or ():
+                    if pending.pop(id, False) is None:
+                        yield id, job
+
+    async def _messages(
+        self, pending: Mapping[str, Any], deadline: Deadline, follow_retries: bool, group: Group | None = None
+    ) -> AsyncGenerator[list[Outcome] | None, None]:
+        """Yields each message for these ids, or `None` after a failed attempt, until the caller has removed all."""
         failover, silence = self._start_failover(), Silence()
-        while pending:
+        while ids := list(pending)[: limits.WAIT_IDS_MAX]:
             has_answered, failure = False, None
             is_last_try = not deadline.remaining()
-            messages = self._stream(failover.replica, pending, deadline, follow_retries, silence)
+            messages = self._stream(failover.replica, ids, deadline, follow_retries, silence, group)
             try:
                 async with aclosing(messages):
                     async for outcomes in messages:
                         has_answered = True
-                        for id, job in outcomes:
-                            if pending.pop(id, False) is None:
-                                yield id, job
+                        yield outcomes
                         if is_last_try and not outcomes:
                             break
             except AttemptFailed as error:
                 failure = error
             except errors.TooManyRequests as error:
+                if group:
+                    raise
                 await self._transport.sleep(min(error.retry_after or limits.BACKOFF_MAX, deadline.remaining()))
                 has_answered = True
             if pending and not deadline.remaining() and (has_answered or is_last_try):
@@ -167,7 +214,7 @@ class Waits(Calls):
             if has_answered:
                 self._record_response(failover)
                 failover = self._start_failover()
-            if failure:
+            if failure and pending:
                 try:
                     await self._transport.sleep(failover.advance(failure))
                 except errors.Unreachable:
@@ -175,14 +222,22 @@ class Waits(Calls):
                         raise
                     await self._transport.sleep(min(limits.BACKOFF_MAX, deadline.remaining()))
                     failover = self._start_failover()
+                yield None
 
     async def _stream(
-        self, replica: Replica, ids: Iterable[str], deadline: Deadline, follow_retries: bool, silence: Silence
+        self,
+        replica: Replica,
+        ids: list[str],
+        deadline: Deadline,
+        follow_retries: bool,
+        silence: Silence,
+        group: Group | None,
     ) -> AsyncGenerator[list[Outcome], None]:
-        request = v0.WaitJobsRequest(ids=islice(ids, limits.WAIT_IDS_MAX), follow_retries=follow_retries)
+        request = v0.WaitJobsRequest(ids=ids, follow_retries=follow_retries)
         # Even with no time left, the replica gets a chance to report the jobs that have already finished.
         seconds = None if deadline.remaining() == math.inf else deadline.remaining() or limits.BACKOFF_MAX
-        stream = self._transport.stream(replica, rpc.Waits.WaitJobs.path, request.SerializeToString(), seconds, silence)
+        path, on_open = rpc.Waits.WaitJobs.path, group.on_open if group else None
+        stream = self._transport.stream(replica, path, request.SerializeToString(), seconds, silence, on_open)
         async with aclosing(stream):
             async for message in stream:
                 waited = v0.WaitJobsResponse.FromString(message).jobs

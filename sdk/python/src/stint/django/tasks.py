@@ -107,11 +107,11 @@ class Backend(BaseTaskBackend):  # type: ignore[misc]
         def submit_job() -> str:
             try:
                 if action and markers is not None:
-                    return run(client.submit(action, parameters | markers, **options)).id
+                    return run(client.enqueue(action, parameters | markers, **options)).id
             except errors.Refused as refusal:
                 if refusal.is_repetition or not is_undeclared(refusal):
                     raise
-            return run(client.submit(function.name, parameters, **options)).id
+            return run(client.enqueue(function.name, parameters, **options)).id
 
         if not transactions:
             result = replace(result, id=submit_job())
