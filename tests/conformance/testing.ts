@@ -14,6 +14,8 @@ const tenant = new AsyncLocalStorage<string>();
 const echo = defineJob<unknown, unknown>("echo");
 const flaky = defineJob<"throw" | "snooze" | "refuse" | "large" | "tenant", string | number>("flaky");
 const parent = defineJob<number, unknown[]>("parent");
+const keyed = defineJob<void, unknown>("keyed");
+const first = defineJob<void, string>("first");
 const application: Application = {
   name: "testing",
   defaults: { retries: 1, backoff: "0s", max_running: 1 },
@@ -29,6 +31,11 @@ const application: Application = {
     }),
     // With a limit of one, the children run only while their parent lends them its place.
     parent.handle((length) => Promise.all(Array.from({ length }, (_, index) => echo.submitAndWait(client, index)))),
+    keyed.handle(
+      (_, run) => flaky.submitAndWait(client, run.attempt > 1 ? "tenant" : "refuse", { idempotencyKey: "child" }),
+      { children: true },
+    ),
+    first.handle(async (_, run) => (await echo.submit(client, "later", { after: [run.id] })).id),
   ],
 };
 if (process.argv[2] === "deploy" || process.env.STINT_JOB_ID !== undefined) await serveApplication(application);
@@ -53,8 +60,28 @@ async function checkJobs(): Promise<void> {
   const { id } = await echo.submit(client, 1, { idempotencyKey: "once" });
   assert.equal((await echo.submit(client, 1, { idempotencyKey: "once" })).id, id);
   await assert.rejects(echo.submit(client, 2, { idempotencyKey: "once" }), { code: "CONFLICT" });
-  await assert.rejects(echo.submitAndWait(client, 1, { after: [refused.id] }), /status cancel/);
-  assert.equal(await echo.submitAndWait(client, 1, { after: [refused.id], when: "failure" }), 1);
+  await assert.rejects(echo.submit(client, 1, { idempotencyKey: "once", priority: 1 }), { code: "CONFLICT" });
+  for (const options of [
+    { idempotencyKey: "a b" },
+    { priority: 101 },
+    { deadline: "soon" },
+    { after: [id], when: "x" },
+  ]) {
+    await assert.rejects(echo.submit(client, 1, options), { code: "INVALID_PARAMETERS" });
+  }
+
+  const canceled = await echo.submit(client, 1, { after: [refused.id] });
+  const skipped = await echo.submit(client, 1, { after: [id], when: "failure" });
+  const running = [];
+  for (const [name, before] of Object.entries({ refused, canceled, skipped })) {
+    for (const when of ["success", "failure", "none_failed"]) {
+      if (await echo.submitAndWait(client, 1, { after: [before.id], when }).catch(() => 0))
+        running.push(`${name} ${when}`);
+    }
+  }
+  assert.deepEqual(running, ["refused failure", "canceled failure", "skipped none_failed"]);
+  assert.equal(await echo.job(client, await first.submitAndWait(client)).result(), "later");
+  assert.equal(await keyed.submitAndWait(client), "undefined");
   assert.deepEqual(await parent.submitAndWait(client, 8), [0, 1, 2, 3, 4, 5, 6, 7]);
 }
 
@@ -76,10 +103,28 @@ test("eager mode records submissions and calls hooks", async () => {
   assert.deepEqual([called, state.schedules[0].name], [hooks.map(([name]) => name), "daily"]);
 });
 
+test("eager mode never holds its caller for good", async () => {
+  const { promise: gate, resolve: open } = Promise.withResolvers<void>();
+  const stop = new AbortController();
+  const stuck = () => {
+    stop.abort(new Error("enough"));
+    return gate;
+  };
+  using state = eager([
+    echo.handle(stuck),
+    first.handle(async () => (await first.submit(client)).id, { submits: ["first"] }),
+  ]);
+  await assert.rejects(echo.submitAndWait(client, 1, { signal: stop.signal }), /enough/);
+  open();
+  await first.submit(client);
+  assert.match(`${state.jobs.at(-1)?.error}`, /in a chain/);
+});
+
 test("a test cluster runs jobs through a failover", async () => {
   const before = process.env.STINT_ADDRESS;
   {
     await using cluster = await startCluster({ program: process.env.STINT_UNDER_TEST });
+    await assert.rejects(startCluster(), /running already/);
     await cluster.deploy(import.meta.filename);
     await checkJobs();
     const jobs = await echo.submitAll(client, [1, 2, 3, 4, 5, 6], { delay: "1h" });

@@ -65,7 +65,7 @@ type Connected = Cluster & { settings: Settings };
 
 export class Calls {
   readonly #own: Connected;
-  /** The test cluster that has replaced the default one since this client was created. */
+  /** The test cluster that has replaced the default one. */
   #ofTest: (Connected & { address: string }) | undefined;
   readonly #followsDefaults: boolean;
   protected readonly timeoutMs: number;
@@ -74,8 +74,7 @@ export class Calls {
   /** Creates a client, which connects on its first call. By default it uses the same cluster as the command line. */
   constructor(options: ClientOptions = {}) {
     this.#own = connected(options);
-    // A client that was created for a test cluster must not move on to another.
-    this.#followsDefaults = options.addresses === undefined && !options.context && !testing.address;
+    this.#followsDefaults = options.addresses === undefined && !options.context;
     this.timeoutMs = this.#own.settings.timeoutMs;
     this.injectTrace = options.injectTrace;
   }

@@ -2,14 +2,16 @@
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { randomUUID } from "node:crypto";
-import { inspect, isDeepStrictEqual } from "node:util";
+import { inspect } from "node:util";
 import { create, type DescMethod, fromBinary, toBinary } from "@bufbuild/protobuf";
 import { timestampNow } from "@bufbuild/protobuf/wkt";
+import { onAbort } from "./aborts.js";
 import { type Application, namesOf } from "./application.js";
 import type { CallOptions } from "./calls.js";
 import { Client } from "./client.js";
 import { directiveOf, isSnooze, NoRetry } from "./control.js";
 import type { ActionHandler, ActionKeys } from "./definition.js";
+import { checkSubmission, invalid, isRepeat, skipReason } from "./eager-rules.js";
 import { decode, encode, isEncoded, versionOf } from "./encoding.js";
 import { RefusedError } from "./errors.js";
 import * as v0 from "./gen/index.js";
@@ -28,7 +30,7 @@ export interface EagerJob {
   readonly request: v0.SubmitJobRequest;
   /** The job that has submitted this one, if this one is its child. */
   readonly parent: EagerJob | undefined;
-  status: "running" | "done" | "error" | "cancel";
+  status: "waiting" | "running" | "done" | "error" | "cancel";
   attempts: number;
   /** The error of the last attempt, if that has failed. */
   error?: unknown;
@@ -50,7 +52,9 @@ export class Eager implements Disposable {
   readonly #application: Application | undefined;
   readonly #records = new Map<string, v0.Job>();
   readonly #byKey = new Map<string, EagerJob>();
-  readonly #running = new AsyncLocalStorage<{ job: EagerJob; keys: ActionKeys; children: EagerJob[] }>();
+  readonly #running = new AsyncLocalStorage<{ job: EagerJob; keys: ActionKeys; children: EagerJob[]; depth: number }>();
+  /** The jobs that wait for unfinished ones in their `after`, each with the function that runs it. */
+  readonly #blocked = new Map<EagerJob, () => Promise<void>>();
   /** A worker's process does not see the stores of the caller either. */
   readonly #inFirstContext = AsyncLocalStorage.snapshot();
   readonly #client = new EagerClient((method, request) => this.#answer(method, request));
@@ -75,14 +79,16 @@ export class Eager implements Disposable {
   async #answer({ name }: DescMethod, request: Uint8Array): Promise<Uint8Array> {
     if (name === "SubmitJob") {
       const one = fromBinary(v0.SubmitJobRequestSchema, request);
-      return toBinary(v0.JobSchema, await this.#submit(one, this.#check(one), one.idempotencyKey));
+      return toBinary(v0.JobSchema, await this.#submit(one, this.#check(one, one.idempotencyKey), one.idempotencyKey));
     }
     if (name === "SubmitJobs") {
       const { jobs, idempotencyKey } = fromBinary(v0.SubmitJobsRequestSchema, request);
       if (request.length > limits.BATCH_BYTES_MAX) throw new RefusedError("TOO_LARGE", "a batch has at most 4 MiB");
       if (jobs.length > limits.BATCH_JOBS_MAX) throw invalid(`a batch has at most ${limits.BATCH_JOBS_MAX} jobs`);
       const response = create(v0.SubmitJobsResponseSchema);
-      for (const [index, [one, handler]] of jobs.map((one) => [one, this.#check(one)] as const).entries()) {
+      for (const [index, [one, handler]] of jobs
+        .map((one) => [one, this.#check(one, idempotencyKey)] as const)
+        .entries()) {
         const { id } = await this.#submit(one, handler, `${idempotencyKey} ${index}`);
         response.jobs.push(create(v0.SubmittedJobSchema, { id }));
       }
@@ -111,16 +117,11 @@ export class Eager implements Disposable {
   }
 
   /** Returns the handler of a submission, or refuses it as a cluster would. */
-  #check({ action, parameters, after }: v0.SubmitJobRequest): ActionHandler {
+  #check(request: v0.SubmitJobRequest, key: string): ActionHandler {
+    const { action, after } = request;
     const handler = this.#handlers.find((each) => namesOf(each).includes(action));
     if (!handler) throw new RefusedError("NO_SUCH_ACTION", `no handler has the action ${action}: pass one to eager`);
-    const sizes = Object.entries(parameters?.entries ?? {}).map((entry) => Buffer.byteLength(entry.join("")));
-    const isLarge = this.#keysOf(handler).large_values;
-    const bytesMax = isLarge ? limits.LARGE_PARAMETERS_BYTES_MAX : limits.PARAMETERS_BYTES_MAX;
-    const fitsEach = isLarge || sizes.every((size) => size < limits.VARIABLE_BYTES_MAX);
-    if (!fitsEach || sizes.reduce((sum, size) => sum + size, 0) > bytesMax) {
-      throw invalid(`the parameters of ${action} are too large: pass a reference to the data`);
-    }
+    checkSubmission(request, key, this.#keysOf(handler).large_values === true);
     for (const id of after) this.#record(id);
     return handler;
   }
@@ -128,23 +129,40 @@ export class Eager implements Disposable {
   async #submit(request: v0.SubmitJobRequest, handler: ActionHandler, given: string): Promise<v0.Job> {
     const [{ action, parameters, encodings }, caller] = [request, this.#running.getStore()];
     const key = `${caller?.job.id} ${given}`;
-    const earlier = this.#byKey.get(key);
-    if (earlier && isDeepStrictEqual([earlier.action, earlier.request.parameters], [action, parameters])) {
-      return this.#record(earlier.id);
+    const [earlier, depth] = [this.#byKey.get(key), (caller?.depth ?? 0) + 1];
+    // The retry of a parent submits its failed children again.
+    const isRedone = earlier?.parent && earlier.status !== "done" && !caller?.children.includes(earlier);
+    if (earlier && !isRedone) {
+      if (isRepeat(earlier.request, request)) return this.#record(earlier.id);
+      throw new RefusedError("CONFLICT", `the idempotency key belongs to job ${earlier.id}`);
     }
-    if (earlier) throw new RefusedError("CONFLICT", `the idempotency key belongs to job ${earlier.id}`);
+    if (depth > limits.EAGER_DEPTH_MAX) {
+      throw invalid(`${depth} jobs have submitted each other in a chain, because eager mode has no delays`);
+    }
     const [id, parent] = [randomUUID(), caller && this.#isChild(caller.job, caller.keys, action) ? caller : undefined];
     const payload = decode(parameters?.entries.payload ?? "", encodings?.entries.payload ?? "");
-    const job: EagerJob = { id, action, payload, request, parent: parent?.job, status: "running", attempts: 0 };
+    const job: EagerJob = { id, action, payload, request, parent: parent?.job, status: "waiting", attempts: 0 };
     const record = create(v0.JobSchema, { id, action, parameters, encodings, status: job.status });
     this.jobs.push(job);
     this.#byKey.set(key, job);
     this.#records.set(id, record);
     parent?.children.push(job);
-    const statuses = request.after.map((each) => this.#record(each).status);
-    if (isMet(request.when, statuses)) await this.#run(job, record, handler);
-    else job.status = "cancel";
-    return Object.assign(record, { status: job.status, finishedAt: timestampNow() });
+    this.#blocked.set(job, () => this.#run(job, record, handler, depth));
+    await this.#release(job);
+    return record;
+  }
+
+  /** Runs or cancels a job if all of its `after` have finished, and then the jobs that have waited for it. */
+  async #release(job: EagerJob): Promise<void> {
+    const [run, record] = [this.#blocked.get(job), this.#record(job.id)];
+    const predecessors = job.request.after.map((id) => this.#record(id));
+    if (!run || predecessors.some(({ finishedAt }) => !finishedAt)) return;
+    this.#blocked.delete(job);
+    const endReason = skipReason(job.request.when, predecessors);
+    record.status = job.status = endReason ? "cancel" : "running";
+    if (!endReason) await run();
+    Object.assign(record, { status: job.status, endReason: endReason ?? "", finishedAt: timestampNow() });
+    for (const other of [...this.#blocked.keys()]) await this.#release(other);
   }
 
   #isChild({ action: own }: EagerJob, keys: ActionKeys, action: string): boolean {
@@ -156,13 +174,13 @@ export class Eager implements Disposable {
     return false;
   }
 
-  async #run(job: EagerJob, record: v0.Job, handler: ActionHandler): Promise<void> {
+  async #run(job: EagerJob, record: v0.Job, handler: ActionHandler, depth: number): Promise<void> {
     const keys = this.#keysOf(handler);
     for (let retriesLeft = job.request.retries ?? Number(keys.retries ?? 0); ;) {
       const children: EagerJob[] = [];
       Object.assign(job, { status: "running", attempts: job.attempts + 1, error: undefined });
       const attempt = () => this.#attempt(job, record, handler, runOf(job, record, retriesLeft));
-      await this.#inFirstContext(() => this.#running.run({ job, keys, children }, attempt));
+      await this.#inFirstContext(() => this.#running.run({ job, keys, children, depth }, attempt));
       const failed = children.filter(({ status }) => status !== "done").length;
       if (job.status === "done" && failed > 0)
         [job.status, record.result] = ["error", `${failed} of its children failed`];
@@ -221,7 +239,11 @@ class EagerClient extends Client {
 
   protected override async send(method: DescMethod, request: Uint8Array, { signal }: CallOptions): Promise<Uint8Array> {
     signal?.throwIfAborted();
-    return this.answer(method, request);
+    const { promise, resolve, reject } = Promise.withResolvers<Uint8Array>();
+    // As on a cluster, the job continues without its caller.
+    const stopWatching = onAbort(signal, () => reject(signal?.reason));
+    this.answer(method, request).then(resolve, reject);
+    return promise.finally(stopWatching);
   }
 }
 
@@ -252,14 +274,4 @@ function runOf({ id, action, attempts, request }: EagerJob, record: v0.Job, retr
 
 async function printFailure(hook: () => unknown): Promise<void> {
   await (async () => hook())().catch((error) => console.error("stint: a hook failed:", error));
-}
-
-function isMet(when: string, statuses: string[]): boolean {
-  if (when === "failure") return statuses.includes("error");
-  if (when === "none_failed") return !statuses.includes("error");
-  return when === "always" || statuses.every((status) => status === "done");
-}
-
-function invalid(message: string): RefusedError {
-  return new RefusedError("INVALID_PARAMETERS", message);
 }

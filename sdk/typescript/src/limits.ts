@@ -81,6 +81,10 @@ export const RESULT_BYTES_MAX = 64 << 10;
 export const LARGE_RESULT_BYTES_MAX = 1 << 20;
 export const BATCH_BYTES_MAX = 4 << 20;
 export const BATCH_JOBS_MAX = 10_000;
+export const RETRIES_MAX = 1000;
+export const PRIORITY_MAX = 100;
+/** The length of a chain of jobs that submit each other in eager mode, where no delay would end it. */
+export const EAGER_DEPTH_MAX = 100;
 /** The attempts after which a snooze counts as a failure in eager mode, where no time passes. */
 export const EAGER_ATTEMPTS_MAX = 1000;
 /** The ports for a test cluster. They are below Linux's ephemeral range, so no outgoing connection takes one. */

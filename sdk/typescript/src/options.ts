@@ -22,6 +22,10 @@ export function refuseUnknown(kind: string, options: object, known: readonly str
 /** Returns a delay in the API's syntax. A negative number is a moment that has passed, so it means no delay. */
 export function delayText(delay: Duration): string {
   const text = typeof delay === "number" ? `${Math.max(0, Math.ceil(delay))}ms` : delay;
-  if (/^(0|((\d+(\.\d+)?|\.\d+)([nuµm]?s|[mhdw]))+)$/.test(text)) return text;
+  if (isDuration(text)) return text;
   throw new TypeError(`"${delay}" is not a valid delay: use a number of milliseconds, or a string such as "30s"`);
+}
+
+export function isDuration(text: string): boolean {
+  return /^(0|((\d+(\.\d+)?|\.\d+)([nuµm]?s|[mhdw]))+)$/.test(text);
 }

@@ -19,9 +19,10 @@ const CLIENT_VARIABLES = ["STINT_ADDRESS", "STINT_TOKEN", "STINT_CA", "STINT_CON
 
 /** Starts three replicas on loopback, and makes them the default of all clients in this process until they stop. */
 export async function startCluster({ program = "stint" }: { program?: string } = {}): Promise<TestCluster> {
+  const port = await freePorts(2 * REPLICAS);
   if (testing.address) throw new Error("a test cluster is running already: stop it first");
   // A test may change the directory before a restart.
-  const cluster = new TestCluster(program.includes("/") ? resolve(program) : program, await freePorts(2 * REPLICAS));
+  const cluster = new TestCluster(program.includes("/") ? resolve(program) : program, port);
   try {
     await cluster.started;
     return cluster;

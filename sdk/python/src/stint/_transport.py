@@ -87,6 +87,9 @@ class Transport:
         """Returns whether the attempt has ended within this time."""
         if not self._is_blocking:
             await asyncio.wait([attempt.future], timeout=seconds)
+            # Closing a channel cancels its calls, but no caller was canceled.
+            if self.is_closed and attempt.future.cancelled():
+                raise ValueError("the client is closed")
         else:
             with suppress(grpc.FutureTimeoutError):
                 attempt.future.exception(seconds)

@@ -117,7 +117,14 @@ class Waits(SharedSubmissions):
 
     async def _wait_alone(self, id: str, deadline: Deadline, follow_retries: bool) -> v0.Job:
         pause = limits.BACKOFF_MIN
-        job, was_held = await self._get_when_finished(id, follow_retries, deadline, self._timeout)
+        try:
+            # Even with no time left, a slow replica gets a chance to report a job that has finished.
+            seconds = min(max(deadline.remaining(), limits.ATTEMPT_TIMEOUT), self._timeout)
+            job, was_held = await self._get_when_finished(id, follow_retries, deadline, seconds)
+        except errors.Unreachable:
+            if deadline.remaining() or not deadline.timeout:
+                raise
+            raise deadline.exceeded(v0.Job(id=id)) from None
         while not is_over(job):
             if not was_held:
                 await self._transport.sleep(min(pause, deadline.remaining()))
