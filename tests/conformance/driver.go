@@ -133,8 +133,8 @@ func execute(ctx context.Context, client *stint.Client, command, subject string,
 	case "again":
 		job, err := client.RunAgain(ctx, subject)
 		return report(err, job.GetId())
-	case "together":
-		together(client, append([]string{subject}, rest...))
+	case "at-once":
+		callAtOnce(client, append([]string{subject}, rest...))
 		return nil
 	case "test-application":
 		testApplication(ctx, client)

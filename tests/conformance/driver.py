@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from datetime import datetime
 from itertools import chain, takewhile
 
-import together
+import sharing_driver
 
 import stint
 from stint import Client, errors, rpc, v0
@@ -59,10 +59,10 @@ def run(client: Client, words: list[str]) -> Iterable[str]:
             return [client.retry(id, again=command == "again").id]
         case ["run-cron", action]:
             return [client.run_cron(action).id]
-        case ["together", *calls]:
-            return together.in_threads(client, calls)
-        case ["together-async", *calls]:
-            asyncio.run(together.in_tasks(int(sys.argv[1]), calls))
+        case ["at-once", *calls]:
+            return sharing_driver.in_threads(client, calls)
+        case ["at-once-async", *calls]:
+            asyncio.run(sharing_driver.in_tasks(int(sys.argv[1]), calls))
             return []
         case ["raw", service, name, *key]:
             method = getattr(getattr(rpc, service), name)

@@ -67,7 +67,7 @@ async function* execute(client: Client, [command, subject = "", ...rest]: string
       return yield (await client.retry(subject, { again: command === "again" })).id;
     case "run-cron":
       return yield (await client.call(Crons.method.runCron, { action: subject })).id;
-    case "together": {
+    case "at-once": {
       yield "started";
       const report = async (call: string, index: number) => console.log("-", `${index}`, await outcomeOf(client, call));
       await Promise.all([subject, ...rest].map(report));

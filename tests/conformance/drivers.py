@@ -34,10 +34,10 @@ The Python, TypeScript and Go drivers also have the operations of `work.py`. TIM
     handle-cancel ID                   nothing
     handle-update ID TIME              nothing
 
-For `sharing.py`, they make calls concurrently: in Python in threads, or with `together-async` in tasks. A CALL is
+For `sharing.py`, they make calls concurrently: in Python in threads, or with `at-once-async` in tasks. A CALL is
 `KIND,ACTION or ID,KEY,TEXT,START MS,CANCEL MS`, where KIND is `enqueue`, `call` or `wait`.
 
-    together CALL...                   `started`, and then `INDEX OUTCOME` as each call ends
+    at-once CALL...                    `started`, and then `INDEX OUTCOME` as each call ends
 
 With the argument `job`, the TypeScript, Go and Rust drivers are a job's process.
 The first two also take `job-without-hooks`. The Go driver's commands `test-values ACTION` and

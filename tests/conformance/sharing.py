@@ -277,7 +277,7 @@ def main() -> None:
     plans = [(check, options.seed) for check in once]
     plans += [(each_call_has_its_own_outcome, options.seed + number) for number in range(options.rounds)]
     for name, _, command in (each.partition("=") for each in options.drivers):
-        for word in ["together", "together-async"] if name == "python" else ["together"]:
+        for word in ["at-once", "at-once-async"] if name == "python" else ["at-once"]:
             for check, seed in plans:
                 try:
                     check(Subject(shlex.split(command), word, seed))

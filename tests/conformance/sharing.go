@@ -12,8 +12,8 @@ import (
 	"github.com/stint/stint/sdk/go/stintv0"
 )
 
-// together makes the calls of sharing.py concurrently.
-func together(client *stint.Client, calls []string) {
+// callAtOnce makes the calls of sharing.py concurrently.
+func callAtOnce(client *stint.Client, calls []string) {
 	var started, finished sync.WaitGroup
 	started.Add(len(calls))
 	finished.Add(len(calls))
