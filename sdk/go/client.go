@@ -26,6 +26,8 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 )
 
+const healthCheck = "/grpc.health.v1.Health/Check"
+
 // Client is a client for one cluster. It is safe for concurrent use.
 type Client struct {
 	// replicas is empty in a job that would need a saved context or the default addresses.
@@ -123,7 +125,7 @@ func (c *Client) invoke(ctx context.Context, method string, args, response any, 
 func probe(ctx context.Context, f *failover) error {
 	// These messages have the encoding of the health service's own, which older versions of gRPC generate for another API.
 	const notServing = 2
-	check, answer := call{method: "/grpc.health.v1.Health/Check", request: &emptypb.Empty{}}, &wrapperspb.Int32Value{}
+	check, answer := call{method: healthCheck, request: &emptypb.Empty{}}, &wrapperspb.Int32Value{}
 	err := f.race(ctx, shorter(attemptTimeout, time.Until(f.deadline)), 0, check, answer)
 	if failure, ok := err.(*attemptError); ok {
 		return &attemptError{reason: failure.reason}

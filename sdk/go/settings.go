@@ -58,6 +58,8 @@ const (
 	aloneMin = 4
 	// requestCost is the CPU time of such a request. Sharing can add a round trip, so a distant client makes as many as fit into one.
 	requestCost = 500 * time.Microsecond
+	// A busy cluster looks like a distant one, so one in this many such calls first measures a bare round trip.
+	distanceCheckCalls = 32
 	// A shared submission is full at these jobs or bytes. A request above sharedRequestBytesMax goes alone.
 	sharedJobsMax         = 1000
 	sharedBytesMax        = 1 << 20

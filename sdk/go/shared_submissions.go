@@ -14,6 +14,7 @@ import (
 	"github.com/stint/stint/sdk/go/stintv0"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/wrapperspb"
 )
 
 // submissions holds the submissions of a client that are in progress.
@@ -22,7 +23,8 @@ type submissions struct {
 	// alone counts those that have their own requests.
 	alone int
 	// quickest is the duration of the quickest request, which shows the distance to the cluster.
-	quickest time.Duration
+	quickest     time.Duration
+	distantCalls int
 	// queues has the unsent calls of each token that has a shared request in progress.
 	queues map[string][]*member
 }
@@ -50,7 +52,7 @@ func (c *Client) submit(ctx context.Context, given *stintv0.SubmitJobRequest, wa
 	token, mayShare := c.sharedToken(ctx)
 	mayShare = mayShare && request.UniqueKey == "" && len(request.After) == 0 && request.Wait == "" && m.size <= sharedRequestBytesMax
 	s.mutex.Lock()
-	if perRoundTrip := int(shorter(s.quickest/requestCost, longCallsMax)); mayShare && s.alone >= aloneMin && s.alone >= perRoundTrip {
+	if mayShare && c.shouldShare(ctx) {
 		c.addMember(ctx, token, m)
 		s.mutex.Unlock()
 		if err := s.await(ctx, m); err != nil {
@@ -74,6 +76,26 @@ func (c *Client) submit(ctx context.Context, given *stintv0.SubmitJobRequest, wa
 	}
 	s.recordDuration(started)
 	return nil, job, nil
+}
+
+// shouldShare reports whether another call should share a request. The caller holds the mutex, which a ping releases.
+func (c *Client) shouldShare(ctx context.Context) bool {
+	s := &c.submissions
+	if s.alone < aloneMin {
+		return false
+	} else if s.alone >= int(shorter(s.quickest/requestCost, longCallsMax)) {
+		return true
+	}
+	if s.distantCalls++; s.distantCalls%distanceCheckCalls == 0 {
+		// This has the encoding of a health check of the service "?", which a replica refuses at once.
+		ping, limit, started := call{healthCheck, wrapperspb.String("?"), true, nil}, s.quickest, time.Now()
+		s.mutex.Unlock()
+		err := c.startFailover(0).attempt(ctx, limit, ping, &wrapperspb.Int32Value{})
+		if s.mutex.Lock(); Code(err) != "" {
+			s.recordDuration(started)
+		}
+	}
+	return false
 }
 
 // addMember adds a call to the next batch. The caller holds the mutex.

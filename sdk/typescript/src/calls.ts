@@ -31,6 +31,8 @@ type WatchInit = MessageInitShape<typeof Events.method.watch.input>;
 /** gRPC's standard health check. Its response has the same encoding as an `Int32Value`. */
 const HEALTH_CHECK = "/grpc.health.v1.Health/Check";
 const NOT_SERVING = 2;
+/** A health check of the service "?", which a replica refuses at once. */
+const PING = Uint8Array.of(0x0a, 1, 0x3f);
 
 export interface CallOptions {
   /** Ends the call with the signal's reason, or with `OutcomeUnknownError` if a write may have been sent. */
@@ -224,6 +226,14 @@ export class Calls {
       if (hasReceived) failover.reset();
       await failover.advance(failure);
     }
+  }
+
+  /** Returns the time of a round trip to the current replica, or infinity if it does not answer within `limitMs`. */
+  protected async ping(limitMs: number, signal: AbortSignal | undefined): Promise<number> {
+    const [{ replica }, started] = [this.startFailover(signal), performance.now()];
+    const attempt = { signal, timeoutMs: Math.ceil(limitMs), isLong: true };
+    const error = await replica.unary(HEALTH_CHECK, PING, attempt).catch((error) => error);
+    return error instanceof RefusedError ? performance.now() - started : Infinity;
   }
 
   protected startFailover(signal: AbortSignal | undefined, extraMs = 0, startedAt?: number): Failover {

@@ -67,8 +67,9 @@ export class Client extends Calls {
   protected readonly sharesRequests: boolean = true;
   /** The submissions and the waits that have their own requests now. */
   readonly #alone = { submissions: 0, waits: 0 };
-  /** The duration of the quickest submission, which shows the distance to the cluster. */
+  /** The duration of the quickest request, which shows the distance to the cluster. */
   #quickestMs: number | undefined;
+  #distantCalls = 0;
   readonly #waitsByToken = new Map<string, SharedWaits>();
   readonly #submissions = new SharedSubmissions(async (requests, startedAt, signal) => {
     // Each job has its own key.
@@ -254,12 +255,21 @@ export class Client extends Calls {
   }
 
   #shouldShare({ mayShare }: Prepared): boolean {
-    const perRoundTrip = Math.min((this.#quickestMs ?? 0) / limits.REQUEST_COST_MS, limits.LONG_CALLS_MAX);
-    return mayShare && this.sharesRequests && this.#alone.submissions >= Math.max(limits.ALONE_MIN, perRoundTrip);
+    if (!(mayShare && this.sharesRequests && this.#alone.submissions >= limits.ALONE_MIN)) return false;
+    return !this.#seemsDistant || ++this.#distantCalls % limits.DISTANCE_CHECK_CALLS === 0;
+  }
+
+  get #seemsDistant(): boolean {
+    return this.#alone.submissions < Math.min((this.#quickestMs ?? 0) / limits.REQUEST_COST_MS, limits.LONG_CALLS_MAX);
   }
 
   /** Returns the new job, or `undefined` if the call must make its own request. */
   async #share(prepared: Prepared): Promise<v0.SubmittedJob | undefined> {
+    if (this.#seemsDistant) {
+      const roundTripMs = await this.ping(this.#quickestMs ?? 0, prepared.signal);
+      this.#quickestMs = Math.min(this.#quickestMs ?? 0, roundTripMs);
+      return undefined;
+    }
     const shared = await this.#submissions.submit(this.token, prepared);
     if (!shared.job) prepared.mayHaveApplied = shared.mayHaveApplied;
     return shared.job;

@@ -37,6 +37,8 @@ export const WAIT_IDS_MAX = 10_000;
 export const ALONE_MIN = 4;
 /** The CPU time of such a request. Sharing can add a round trip, so a distant client makes as many as fit into one. */
 export const REQUEST_COST_MS = 0.5;
+/** A busy cluster looks like a distant one, so one in this many such calls first measures a bare round trip. */
+export const DISTANCE_CHECK_CALLS = 32;
 /** The jobs and the bytes at which a shared submission is full. A larger request than the last limit goes alone. */
 export const SHARED_JOBS_MAX = 1000;
 export const SHARED_BYTES_MAX = 1 << 20;

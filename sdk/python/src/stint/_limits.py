@@ -47,6 +47,8 @@ HOLDS_MAX = 100
 ALONE_MIN = 4
 # The CPU time of such a request. Sharing can add a round trip, so a distant client makes as many as fit into one.
 REQUEST_COST = 0.0005
+# A busy cluster looks like a distant one, so one in this many such calls first measures a bare round trip.
+DISTANCE_CHECK_CALLS = 32
 # The jobs and the bytes at which a shared submission is full. A larger request than the last limit goes alone.
 SHARED_JOBS_MAX = 1000
 SHARED_BYTES_MAX = 1 << 20

@@ -4,6 +4,7 @@ A batch succeeds or fails as a whole. So only a success counts, and after anythi
 with the same key, which gives it its own error.
 """
 
+import itertools
 import math
 import threading
 import time
@@ -14,7 +15,7 @@ from typing import Any
 
 from . import _limits as limits
 from . import errors, v0
-from ._calls import Calls, outcome_unknown
+from ._calls import PROBE, Calls, outcome_unknown
 from ._transport import resolve
 from .v0 import rpc
 
@@ -46,6 +47,7 @@ class SharedSubmissions(Calls):
         self._lanes_lock = threading.RLock()
         self._submitting_alone: set[Submitting] = set()
         self._quickest = math.inf
+        self._distant_calls = itertools.count(1)
 
     def _submitting(self, request: v0.SubmitJobRequest) -> Submitting:
         self._follow_defaults()
@@ -65,10 +67,14 @@ class SharedSubmissions(Calls):
 
     async def _submit_shared(self, call: Submitting) -> v0.SubmittedJob | None:
         """Returns the new job, or `None` if the call must make its own request."""
-        per_round_trip = min(self._quickest / limits.REQUEST_COST, limits.HOLDS_MAX) if self._quickest < math.inf else 0
-        if len(self._submitting_alone) < max(limits.ALONE_MIN, per_round_trip):
+        if (alone := len(self._submitting_alone)) < limits.ALONE_MIN:
             return None
         if call.request.unique_key or call.request.after or call.request.ByteSize() > limits.SHARED_REQUEST_BYTES_MAX:
+            return None
+        per_round_trip = min(self._quickest / limits.REQUEST_COST, limits.HOLDS_MAX) if self._quickest < math.inf else 0
+        if alone < per_round_trip:
+            if next(self._distant_calls) % limits.DISTANCE_CHECK_CALLS == 0:
+                await self._ping()
             return None
         call.outcome, caller = self._transport.future(), self._transport.caller()
         with self._lanes_lock:
@@ -86,6 +92,17 @@ class SharedSubmissions(Calls):
                 lane.sent.discard(call)
             raise
         return job
+
+    async def _ping(self) -> None:
+        """Measures a round trip with a health check of the service "?", which a replica refuses at once."""
+        transport, started = self._transport, time.monotonic()
+        attempt = transport.start(self._start_failover().replica, PROBE, b"\n\x01?", self._quickest)
+        try:
+            await transport.wait(attempt, None)
+            if isinstance(attempt.error(), errors.Refused):
+                self._quickest = min(self._quickest, time.monotonic() - started)
+        finally:
+            await transport.end(attempt)
 
     def _start_batch(self, caller: object, lane: Lane) -> None:
         def start_next() -> None:
