@@ -56,10 +56,20 @@ fn assert_no_canaries(cluster: &Cluster) {
 
 #[test]
 fn restarted_leader_passes() {
+    restart_leader(&[]);
+}
+
+#[cfg(all_tests)]
+#[test]
+fn restarted_leader_passes_with_concurrency() {
+    restart_leader(&["--concurrency"]);
+}
+
+fn restart_leader(args: &[&str]) {
     let options = Options { worker: WORKER, tls: true, requires_token: true, ..Options::default() };
     let mut cluster = Cluster::start(&options);
     let page = cluster.dir().join("drill.html");
-    let drill = start(&cluster, &cluster.addresses(), &["--report", path(&page)]);
+    let drill = start(&cluster, &cluster.addresses(), &[&["--report", path(&page)], args].concat());
     let leader = cluster.leader();
     cluster.kill(leader);
     cluster.spawn(leader);

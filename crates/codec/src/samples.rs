@@ -81,6 +81,8 @@ fn traits() -> ActionTraits {
         backoff: Backoff::constant(Span::from_ms(1_500)),
         has_children: true,
         disconnect_timeout: None,
+        concurrency: 0,
+        process_key: 0,
     }
 }
 

@@ -15,6 +15,7 @@ mod background;
 mod backlog;
 mod calendars;
 mod child_numbers;
+mod concurrency;
 mod consequences;
 mod credentials;
 mod cron_kinds;
@@ -73,6 +74,7 @@ mod workspaces;
 
 use alarms::Alarms;
 use backfills::Backfills;
+use concurrency::{ProcessId, SharedRuns};
 use consequences::Consequences;
 pub(crate) use consequences::Meter;
 use credentials::Credentials;
@@ -175,6 +177,7 @@ pub struct State {
     pub(crate) teams: Teams,
     pub(crate) limiters: Limiters,
     pub(crate) series: SeriesIndex,
+    pub(crate) shared_runs: SharedRuns,
     pub(crate) healths: Healths,
     pub(crate) alarms: Alarms,
     pub(crate) storms: Storms,
@@ -346,7 +349,7 @@ impl State {
         let before = (slot.extra().token, slot.extra().ending.is_some());
         let (status, alarm, had_run) = (slot.status, slot.extra().alarm, slot.holds_slot());
         let (was_running, flow_keys) = (slot.counts_as_running(), FlowKeys::of(slot));
-        let holder = teams::lease_holder(slot);
+        let (holder, process) = (teams::lease_holder(slot), ProcessId::of(slot));
         let (had_key, hold_key) = (slot.held_key().is_some(), HoldKey::of(slot));
         let (series_key, had_lease) = (SeriesKey::of(slot), slot.lease().is_some());
         f(Arc::make_mut(slot));
@@ -367,6 +370,7 @@ impl State {
         self.flows.update(flow_keys, &job);
         self.alarms.update(alarm, &job);
         self.series.update(series_key, &job);
+        self.shared_runs.update(process, &job);
         if had_lease && job.lease().is_none() {
             self.loans.remove(id);
         }

@@ -185,8 +185,13 @@ impl Action {
 
     /// Returns the properties that the state machine needs.
     pub fn offer(&self) -> ActionOffer {
+        let application = self.application.name.as_ref().filter(|_| self.traits.is_shared());
+        // The actions of an application have separate processes if their limits differ.
+        let key = |name: &String| {
+            ActionTraits::process_key_of(&self.traits.concurrency.to_string(), name)
+        };
         ActionOffer {
-            traits: self.traits,
+            traits: ActionTraits { process_key: application.map_or(0, key), ..self.traits },
             description: self.description.clone(),
             tags: self.tags.clone(),
             defaults: self.defaults.clone(),

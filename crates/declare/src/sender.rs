@@ -7,8 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use stint_core::{
-    ActionOffer, ActionTraits, Backoff, JobOptions, OnWorkerLoss, Placement, Selector, Span,
-    Timeout,
+    ActionOffer, ActionTraits, Backoff, JobOptions, Placement, Selector, Span, Timeout,
 };
 
 use crate::error::KeyError;
@@ -194,12 +193,7 @@ impl Sender {
             },
         };
         ActionOffer {
-            traits: ActionTraits {
-                on_worker_loss: OnWorkerLoss::Reclaim,
-                disconnect_timeout: None,
-                backoff: self.backoff,
-                has_children: false,
-            },
+            traits: ActionTraits { backoff: self.backoff, ..ActionTraits::default() },
             placement: Placement::of(self.selector.clone(), None),
             description: format!("Sends notifications {way}."),
             tags: [].into(),

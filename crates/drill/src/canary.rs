@@ -47,6 +47,7 @@ where = {selector}
 prefer = "spread"
 disconnect_timeout = "0s"
 max_running = {RUNNING_MAX}
+{concurrency}
 schedules = [{{ schedule = "{schedule}", missed = "all" }}]
 "#,
             action = self.action,
@@ -55,6 +56,11 @@ schedules = [{{ schedule = "{schedule}", missed = "all" }}]
             port = witness.port,
             key = witness.key,
             selector = json!(options.selector.as_deref().unwrap_or_default()),
+            concurrency = if options.shares_processes {
+                format!("concurrency = {RUNNING_MAX}")
+            } else {
+                String::new()
+            },
             schedule = self.schedule(),
         );
         v0::DeclareRequest { text, ..Default::default() }

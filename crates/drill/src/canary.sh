@@ -25,7 +25,28 @@ send() {
   exec nc "$DRILL_HOST" "$DRILL_PORT" >/dev/null
 }
 
-echo "started $STINT_LEASE"
 # Only `work` keeps the pipe to `cat` open, so the job ends on time even if a firewall stalls `send`.
-{ work 2>/dev/null | send & } 3>&1 >&2 | cat
-echo completed >"$STINT_RESULT"
+run() {
+  { work 2>/dev/null | send & } 3>&1 >&2 | cat
+}
+
+if [ -z "${STINT_CONCURRENCY-}" ]; then
+  echo "started $STINT_LEASE"
+  run
+  echo completed >"$STINT_RESULT"
+  exit
+fi
+
+# Each canary of a shared process is a subshell. It is short enough to ignore an abort.
+while read -r message; do
+  case $message in '{"abort"'*) continue ;; esac
+  (
+    for name in JOB_ID LEASE PARAM_NAME PARAM_BEATS SCHEDULED_AT; do
+      value=${message#*\""STINT_$name"\":\"}
+      [ "$value" = "$message" ] || export "STINT_$name=${value%%\"*}"
+    done
+    printf 'out %s %s\nstarted %s\n' "$STINT_LEASE" $((${#STINT_LEASE} + 9)) "$STINT_LEASE" >&4
+    run
+    printf 'end %s 0 10\ncompleted\n' "$STINT_LEASE" >&4
+  ) &
+done 4>&0

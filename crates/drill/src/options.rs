@@ -37,6 +37,8 @@ pub struct Options {
     pub announces_faults: bool,
     /// The workers that may run canaries.
     pub selector: Option<String>,
+    /// Whether the canaries' action has `concurrency`.
+    pub shares_processes: bool,
     /// The local address for the canaries' reports.
     pub listen: Option<SocketAddr>,
     /// The host and port at which canaries reach that address.

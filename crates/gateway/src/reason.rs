@@ -16,6 +16,7 @@ pub(crate) const fn name(end: &AttemptEnd) -> &'static str {
         AttemptEnd::BadResult(_) => "bad_result",
         AttemptEnd::WorkerDead => "worker_dead",
         AttemptEnd::WorkerShutdown => "worker_shutdown",
+        AttemptEnd::Interrupted => "interrupted",
     }
 }
 
@@ -44,6 +45,7 @@ pub(crate) fn describe(end: &AttemptEnd) -> Cow<'static, str> {
         AttemptEnd::BadResult(reason) => reason.to_string().into(),
         AttemptEnd::WorkerDead => "its worker was declared dead".into(),
         AttemptEnd::WorkerShutdown => "its worker was stopped".into(),
+        AttemptEnd::Interrupted => "the process that it shared with other jobs ended".into(),
     }
 }
 

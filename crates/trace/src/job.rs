@@ -78,6 +78,7 @@ fn run(job: &Job, attempt: &Attempt, (at, end): &(Timestamp, AttemptEnd)) -> Spa
         AttemptEnd::DeadlineExceeded => Some("deadline exceeded".to_owned()),
         AttemptEnd::CouldNotStart(why) => Some(format!("could not start: {why}")),
         AttemptEnd::WorkerDead => Some("the worker died".to_owned()),
+        AttemptEnd::Interrupted => Some("the shared process ended".to_owned()),
         AttemptEnd::BadResult(why) => Some(why.to_string()),
         AttemptEnd::Canceled | AttemptEnd::Snoozed(_) | AttemptEnd::WorkerShutdown => None,
     };

@@ -135,6 +135,7 @@ const ENDS = {
   bad_result: "result not kept",
   worker_dead: "worker died",
   worker_shutdown: "worker stopped",
+  interrupted: "shared process ended",
 };
 
 // How an attempt ended, in a few words.

@@ -17,8 +17,9 @@ use tokio::task::{Id, JoinError, JoinSet};
 use tokio::time::Instant;
 
 use crate::config::Config;
+use crate::executors::shared::Event;
 use crate::host::proc::RunId;
-use crate::host::wait::sleep_until;
+use crate::host::wait::{next, sleep_until};
 use crate::limits::{BACKOFF_MIN, LEFTOVER_PAUSE, UNREPORTED_RUNS_MAX};
 use crate::run::Context;
 
@@ -41,6 +42,7 @@ mod profile;
 mod proposals;
 mod scopes;
 mod series;
+mod shared;
 mod short_actions;
 mod stopping;
 mod work;
@@ -60,6 +62,7 @@ use phase::{PendingRegistration, Phase, Renewal};
 use profile::{HostFacts, Inspection};
 use proposals::ProposalResult;
 use series::HeldSeries;
+use shared::SharedProcesses;
 use short_actions::ShortActions;
 use stopping::Stopping;
 
@@ -92,8 +95,10 @@ pub(crate) struct Agent {
     disconnects: Disconnects,
     inventory: Inventory,
     series: HeldSeries,
+    shared: SharedProcesses,
     short_actions: ShortActions,
     load: Load,
+    /// The tasks of runs and of shared processes.
     runs: JoinSet<Option<Exit>>,
     /// The highest lease ID seen. IDs only grow, so a claim at or below it is a duplicate.
     last_lease: LeaseId,
@@ -170,6 +175,7 @@ enum Wake {
     Updates(Vec<Update>),
     Proposed(Vec<ProposalResult>),
     RunEnded(Id, Result<Option<Exit>, JoinError>),
+    Shared(Vec<(RunId, Event)>),
     SearchResult(SearchResult),
     Refreshed(Option<Refreshed>),
     Inspection(Inspection),
@@ -216,6 +222,7 @@ impl Agent {
             renewal: Renewal::new(),
             inventory: Inventory::default(),
             series: HeldSeries::default(),
+            shared: SharedProcesses::new(),
             short_actions: ShortActions::default(),
             runs: JoinSet::new(),
             last_lease: LeaseId::default(),
@@ -272,7 +279,7 @@ impl Agent {
 
     /// Waits for the next event. Other ready events stay pending.
     async fn next_wake(&mut self) -> Wake {
-        let (timer, mut batch) = (self.next_timer(), Vec::new());
+        let (timer, mut batch, mut events) = (self.next_timer(), Vec::new(), Vec::new());
         let reads_updates = self.fatal_error.is_none() && self.upgrade.has_loaded_actions();
         tokio::select! {
             () = self.context.lease.expired() => Wake::LeaseExpired,
@@ -281,6 +288,7 @@ impl Agent {
                 Ok((task, exit)) => Wake::RunEnded(task, Ok(exit)),
                 Err(error) => Wake::RunEnded(error.id(), Err(error)),
             },
+            _ = self.shared.events.recv_many(&mut events, UNREPORTED_RUNS_MAX) => Wake::Shared(events),
             answer = next(&mut self.proposals) => Wake::Proposed(answer),
             result = next(&mut self.searches) => Wake::SearchResult(result),
             refreshed = next(self.declared.refreshes()) => Wake::Refreshed(refreshed),
@@ -303,6 +311,7 @@ impl Agent {
             Wake::Updates(batch) => batch.into_iter().for_each(|update| self.on_update(update)),
             Wake::Proposed(all) => all.into_iter().for_each(|one| self.on_proposal_result(one)),
             Wake::RunEnded(task, result) => self.on_run_ended(task, result),
+            Wake::Shared(all) => all.into_iter().for_each(|(id, it)| self.on_shared_event(id, it)),
             Wake::SearchResult(result) => self.on_search_result(result),
             Wake::Refreshed(refreshed) => self.on_refreshed(refreshed),
             Wake::Inspection(inspected) => self.on_inspection(inspected),
@@ -313,7 +322,10 @@ impl Agent {
             Wake::FinishRequested(request) => self.begin_finishing(request),
             Wake::ShutdownRequested => self.begin_shutdown(),
             Wake::Reconfigured => self.reconfigure(),
-            Wake::CodeChanged => self.pending_offer.add(),
+            Wake::CodeChanged => {
+                self.shared.close_outdated();
+                self.pending_offer.add();
+            }
             Wake::Retired | Wake::TimerDue => {}
         }
     }
@@ -381,18 +393,6 @@ impl Drop for Agent {
     /// Kills all runs, also when the agent panics.
     fn drop(&mut self) {
         self.context.lease.end();
-    }
-}
-
-/// Returns the result of the next task that was not aborted. Waits forever if there is none.
-async fn next<T: 'static>(tasks: &mut JoinSet<T>) -> T {
-    loop {
-        match tasks.join_next().await {
-            Some(Ok(result)) => return result,
-            Some(Err(error)) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
-            Some(Err(_)) => {}
-            None => std::future::pending::<()>().await,
-        }
     }
 }
 

@@ -4,14 +4,14 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use stint_core::{Epoch, Exit, Signature};
+use stint_core::{Epoch, Exit};
 use stint_declare::{Action, Volume};
 use tokio::sync::{Semaphore, watch};
 
 use crate::handover::{Files, format};
 use crate::host::proc::RunId;
 use crate::requirements::secret_names;
-use crate::run::access::{CA_VARIABLE, Token};
+use crate::run::access::{self, CA_VARIABLE, Token};
 use crate::run::hand_back::{after_failed_start, without_code};
 use crate::run::input::{self, Fetched, InputFiles};
 use crate::run::kept::Kept;
@@ -30,6 +30,7 @@ pub(crate) mod compaction;
 mod container;
 pub(crate) mod notify;
 mod process;
+pub(crate) mod shared;
 pub(crate) mod simulated;
 pub(crate) mod webhook;
 
@@ -48,15 +49,13 @@ pub(crate) async fn command(
     if current != Orders::default() {
         return current.exit_before_start();
     }
-    let mut submits = action.submits.clone();
-    let is_declared = attempt.traits.has_children || !submits.is_empty();
-    if action.submits_application() {
-        submits.insert(Signature::OWN_APPLICATION.to_owned());
-    } else if !is_declared {
+    let Some(submits) = access::submits_of(&action, attempt) else {
         return prepare(context, claimed, action, Vec::new(), kept, orders).await;
-    }
-    let token = match Token::new(&context.cluster, job.id, attempt, submits) {
-        Ok(token) => token,
+    };
+    let is_declared = attempt.traits.has_children || !action.submits.is_empty();
+    let run_id = RunId { lease: attempt.lease, job: job.id };
+    let token = match access::generate(job.id) {
+        Ok(text) => Token::of(&context.cluster, attempt.epoch, run_id, text, submits),
         Err(reason) => return Some(could_not_start(reason)),
     };
     let (access, gate) = (token.variables(context.ca.as_deref()), Arc::new(Semaphore::new(1)));
@@ -223,6 +222,7 @@ pub(crate) async fn adopt(
                 Box::pin(container::adopt(&context, running, container, files, stop, &mut orders))
                     .await?
             }
+            format::Work::Shared(_) => unreachable!("the agent adopts shared processes itself"),
         })
     };
     let run = Box::pin(async {

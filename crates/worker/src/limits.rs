@@ -5,9 +5,11 @@ use std::time::Duration;
 mod calls;
 mod code;
 pub(crate) mod disk;
+mod shared;
 
 pub(crate) use calls::*;
 pub(crate) use code::*;
+pub(crate) use shared::*;
 
 /// The default limit on concurrent runs: enough for jobs that wait for the network, and within a small host's
 /// limits on processes and descriptors.

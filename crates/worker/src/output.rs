@@ -19,6 +19,7 @@ use crate::limits::{
 mod allowance;
 pub(crate) mod error_line;
 mod escape;
+pub(crate) mod fed;
 pub(crate) mod mask;
 pub(crate) mod pipes;
 pub(crate) mod progress;
@@ -128,6 +129,12 @@ impl Output {
 
     pub(crate) fn mask(&self) -> &Mask {
         &self.mask
+    }
+
+    /// Returns the pipes, unless stdout has ended.
+    pub(crate) fn pipes(&self) -> Option<Pipes> {
+        let [out, err] = self.sources.each_ref().map(|it| Some(Arc::clone(it.as_ref()?.end())));
+        Some(Pipes { out: out?, err })
     }
 
     /// Keeps reading while the cluster accepts no output, so that the job is not blocked.

@@ -2,13 +2,15 @@
 
 use std::cell::RefCell;
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
-use stint_core::{Attempt, Exit, ExitCause, Job, JobResult, Line, Stream};
+use rustix::process::Pid;
+use stint_core::{Attempt, Exit, ExitCause, Job, Line};
 use stint_declare::Action;
-use stint_guardian::wire::{ProcessExit, Termination};
+use stint_guardian::wire::{self, ProcessExit, Termination};
 use tokio::sync::watch;
 
+use crate::host::orphans::RunRecords;
 use crate::host::proc::RunId;
 use crate::host::wait::blocking;
 use crate::limits::STOP_TIMEOUT_DEFAULT;
@@ -17,6 +19,7 @@ use crate::output::pump::{LeaseLost, OutputSink, Pump};
 
 pub(crate) mod access;
 pub(crate) mod code;
+pub(crate) mod conclusion;
 mod context;
 mod directive;
 pub(crate) mod disk_share;
@@ -27,6 +30,7 @@ pub(crate) mod handle;
 pub(crate) mod input;
 pub(crate) mod invocation;
 pub(crate) mod isolate;
+pub(crate) mod jobless;
 pub(crate) mod kept;
 pub(crate) mod launch;
 pub(crate) mod lease;
@@ -46,6 +50,7 @@ pub(crate) mod supply;
 pub(crate) mod warm;
 pub(crate) mod workspace;
 
+use conclusion::{Conclusion, ResultStore};
 pub(crate) use context::{Context, Report};
 use invocation::Invocation;
 use lease::Lease;
@@ -153,33 +158,8 @@ impl RunInputs {
         self.access.iter().find(|(name, _)| name == access::TOKEN_VARIABLE).map(|(_, token)| token)
     }
 
-    /// Adds the variables of the job's step, deadline and access.
+    /// Adds the variables of the job's access.
     fn add_variables(&self, invocation: &mut Invocation) {
-        if let Some(step) = self.job.step() {
-            let variables = [
-                ("STINT_RUN_ID", Some(step.run.to_string())),
-                (
-                    "STINT_FIRST_RUN_ID",
-                    Some(step.context.first_run.unwrap_or(step.run).to_string()),
-                ),
-                (
-                    "STINT_FAILED_STEPS",
-                    Some(step.context.failed_steps.as_deref().unwrap_or("[]").to_owned()),
-                ),
-                ("STINT_STEP", Some(step.name.clone())),
-                ("STINT_ITEM_INDEX", step.item.map(|index| index.to_string())),
-            ];
-            let set =
-                variables.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));
-            invocation.environment.extend(set);
-        }
-        // The worker's own timer starts a moment earlier or later, with the image pull or the process.
-        if let Some(deadline) = deadline(&self.job)
-            && let Ok(now) = SystemTime::now().duration_since(UNIX_EPOCH)
-        {
-            let at = now.saturating_add(deadline).as_millis();
-            invocation.environment.insert("STINT_DEADLINE_MS".to_owned(), at.to_string());
-        }
         for (name, value) in self.access.iter().cloned() {
             // The action's own variables take precedence.
             invocation.environment.entry(name).or_insert(value);
@@ -206,75 +186,22 @@ impl RunInputs {
 pub(crate) async fn conclude(
     context: &Context,
     run_id: RunId,
-    mut exit: Exit,
-    mut note: Option<String>,
-    mut result_file: ResultFile,
+    exit: Exit,
+    note: Option<String>,
+    result_file: ResultFile,
     lines: Lines,
     orders: &mut watch::Receiver<Orders>,
 ) -> Option<Exit> {
-    let secrets = lines.pump.output.mask().clone();
-    let has_exited = exit.cause == ExitCause::Own && exit.signal.is_none();
-    let (has_succeeded, has_failed) = (has_exited && exit.code == 0, has_exited && exit.code != 0);
-    if has_failed && result_file.no_retry_exit_codes.contains(&exit.code) {
-        exit.cause = ExitCause::NoRetry;
-    }
-    let (results_dir, is_read) = (context.results_dir.clone(), result_file.is_read);
-    let (team, shares) = (context.secrets.scope.team.clone(), Arc::clone(&context.result_shares));
-    let (needs_disk, mask) = (result_file.needs_disk(), secrets.clone());
-    let mut read = move || {
-        result_file.is_used().then(|| {
-            let directive =
-                has_failed.then(|| directive::parse(&result_file.first_line()?)).flatten();
-            let (dir, team) = (results_dir.as_deref(), team.as_deref());
-            let encoding = if has_succeeded { result_file.take_encoding() } else { Ok(None) };
-            (directive, encoding, result_file.read(dir, run_id, team, &shares, &mask))
-        })
-    };
+    let (store, secrets) = (ResultStore::of(context), lines.pump.output.mask().clone());
+    let needs_disk = result_file.needs_disk();
+    let read = move || store.conclude(run_id, exit, note, result_file, &secrets);
     let read = async { if needs_disk { blocking(read).await } else { read() } };
-    if let Some((directive, encoding, mut result)) =
-        orders::unless_lease_lost(read, orders).await.ok()?
-    {
-        match directive {
-            Some(Ok(cause)) => {
-                exit.cause = cause;
-                if let Ok(JobResult::Inline(text)) = &mut result {
-                    *text = text.split_once('\n').map_or("", |(_, reason)| reason).into();
-                }
-            }
-            Some(Err(problem)) => note = note.or(Some(problem)),
-            None => {}
-        }
-        if let Ok(JobResult::Inline(text)) = &mut result {
-            if !has_succeeded && !is_read {
-                // The text is the reason of a failure, which is for people to read.
-                *text = secrets.text(text).as_str().into();
-            } else if secrets.finds_credential(text) {
-                result = Err(result::HAS_CREDENTIAL.to_owned());
-            }
-        }
-        match (encoding, result) {
-            (Err(why), _) => exit.cause = ExitCause::BadResult(why.to_owned()),
-            (Ok(encoding), Ok(result)) => {
-                let result = Some(result).filter(|it| it.text_bytes() > 0).map(Arc::new);
-                let encoding = encoding.filter(|text| !secrets.finds_credential(text));
-                context.report(run_id.lease, |report| {
-                    report.result = result.or(report.result.take());
-                    report.result_encoding = encoding;
-                });
-            }
-            // Fail the job, so that a client does not see success without the result.
-            (Ok(_), Err(why)) if has_succeeded => {
-                exit.cause = ExitCause::BadResult(format!("the job ran, but its result {why}"));
-            }
-            (Ok(_), Err(why)) => note = note.or(Some(format!("the job's result {why}"))),
-        }
-    }
-    let note = note
-        .into_iter()
-        .chain(directive::note(&exit.cause).filter(|_| has_exited))
-        .reduce(|a, b| format!("{a}; {b}"));
-    let last = note.map(|text| Line { stream: Stream::Note, text: secrets.text(&text) });
-    lines.flush(context, last, orders).await.ok().map(|()| secrets.exit(exit))
+    let Conclusion { exit, note, result, encoding } =
+        orders::unless_lease_lost(read, orders).await.ok()?;
+    context.report(run_id.lease, |report| {
+        (report.result, report.result_encoding) = (result.or(report.result.take()), encoding);
+    });
+    lines.flush(context, note, orders).await.ok().map(|()| exit)
 }
 
 /// The outcome of a run, according to its guardian.
@@ -296,6 +223,36 @@ impl RunOutcome {
         Self::Ended(ProcessExit { termination, was_signaled, is_expired: false })
     }
 
+    /// Handles a guardian's report, and returns the outcome if it ends the run.
+    pub(crate) fn of_report(
+        report: Option<wire::Report>,
+        records: &RunRecords,
+        run_id: RunId,
+    ) -> Option<Self> {
+        use wire::Report;
+        match report {
+            Some(Report::Started(pid)) => {
+                if let Some(pid) = pid {
+                    record_leader(records, run_id, pid);
+                }
+                None
+            }
+            Some(Report::Failed(reason)) => Some(Self::Failed(reason)),
+            Some(Report::NotReady(reason)) => Some(Self::NotReady(reason)),
+            Some(Report::Ended(end)) => Some(Self::Ended(end)),
+            Some(
+                Report::Leftovers(_)
+                | Report::Empty
+                | Report::Paused(_)
+                | Report::OutOfMemory
+                | Report::Fenced
+                | Report::Unfenced(_)
+                | Report::Used(_),
+            ) => None,
+            Some(Report::Gone | Report::Reusable) | None => Some(Self::Lost),
+        }
+    }
+
     /// Returns whether lease expiry killed the run, through its guardian or the kill timer.
     pub(crate) fn is_expired(&self, lease: &Lease) -> bool {
         match self {
@@ -303,6 +260,14 @@ impl RunOutcome {
             Self::Failed(_) | Self::NotReady(_) => false,
             Self::Lost => lease.may_have_killed(),
         }
+    }
+}
+
+/// Records the first process of a run.
+pub(crate) fn record_leader(records: &RunRecords, run_id: RunId, pid: Pid) {
+    if let Err(error) = records.record_leader(run_id, pid) {
+        // The process can still be found by its guardian and its run ID.
+        tracing::warn!(job = %run_id.job, %error, "cannot record a run's PID");
     }
 }
 

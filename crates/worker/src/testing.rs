@@ -73,3 +73,19 @@ pub(crate) fn received_orders(guardian: &OwnedFd) -> Vec<Order> {
     let packets = std::iter::from_fn(|| wire::receive_packet(guardian, false).ok().flatten());
     packets.map(|packet| Order::decode(&packet).expect("invalid order")).collect()
 }
+
+/// A seeded generator for property tests.
+pub(crate) struct Random(pub(crate) u64);
+
+impl Random {
+    pub(crate) fn below(&mut self, end: u64) -> u64 {
+        self.0 =
+            self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        (self.0 >> 33) % end
+    }
+
+    pub(crate) fn choose<'a, T>(&mut self, items: &'a [T]) -> &'a T {
+        let count = u64::try_from(items.len()).expect("a short list");
+        &items[usize::try_from(self.below(count)).expect("an index")]
+    }
+}

@@ -61,6 +61,7 @@ fn contradiction(
         | AttemptEnd::Canceled
         | AttemptEnd::Snoozed(_)
         | AttemptEnd::BadResult(_)
+        | AttemptEnd::Interrupted
         | AttemptEnd::WorkerShutdown => {
             (!is_finished).then(|| format!("{end:?}, but the run is {run:?}"))
         }

@@ -75,7 +75,7 @@ pub(crate) enum Feature {
     Overruns,
     /// Workers whose code accepts only some parameters, and changes.
     Deployments,
-    /// Series of prefetched jobs.
+    /// Series of prefetched jobs, and shared processes.
     Prefetch,
     /// Backfills and scheduled times.
     Backfills,

@@ -20,11 +20,24 @@ here="$1/$STINT_JOB_ID"
 exec 9>> "$here.lock"
 flock -n 9 || echo "lease $STINT_LEASE: a process of an earlier attempt is left" >> "$here.faults"
 (env -i PATH="$PATH" setsid sh -c '
-    while :; do echo "$2" >> "$1"; : >> "$1.hidden"; sleep 0.1; done
+    echo $$ > "$1.hidden"
+    while :; do echo "$2" >> "$1"; sleep 0.1; done
 ' hidden "$here" "$STINT_LEASE" < /dev/null > /dev/null 2>&1 &)
 beats=100000
 [ "$STINT_ATTEMPT" -gt 1 ] && beats=5
 while [ "$beats" -gt 0 ]; do echo "$STINT_LEASE" >> "$here"; beats=$((beats - 1)); sleep 0.1; done
+"#;
+
+/// Runs [`SCRIPT`] for each job of a shared process. A job kills its hidden process when it ends, as no guardian does that.
+const SHARED_SCRIPT: &str = r#"
+[ "$STINT_CONCURRENCY" ] || exec sh "$1/beat.sh" "$1"
+while read -r message; do
+    for name in JOB_ID LEASE ATTEMPT; do
+        value=${message#*\""STINT_$name"\":\"}
+        export "STINT_$name=${value%%\"*}"
+    done
+    { sh "$1/beat.sh" "$1"; kill "$(cat "$1/$STINT_JOB_ID.hidden")"; echo "end $STINT_LEASE 0 0" >&3; } &
+done 3>&0
 "#;
 
 /// The directory that a cluster's jobs write their heartbeats to.
@@ -42,6 +55,12 @@ impl Heartbeats {
     pub(crate) fn action(&self) -> String {
         let dir = self.dir.display();
         format!("[actions.beat]\ncommand = [\"sh\", \"{dir}/beat.sh\", \"{dir}\"]\n")
+    }
+
+    /// Like [`Self::action`], but the jobs share a process.
+    pub(crate) fn shared_action(&self) -> String {
+        fs::write(self.dir.join("shared.sh"), SHARED_SCRIPT).expect("I/O error");
+        self.action().replace("beat.sh", "shared.sh") + "concurrency = 8\n"
     }
 
     /// Submits a job and waits for its heartbeats. Returns its ID and the index of the replica that runs it.

@@ -36,6 +36,17 @@ fn killed_restarted_or_paused_worker_is_fenced() {
 }
 
 #[test]
+fn shared_process_is_fenced() {
+    let dir = tempfile::tempdir().expect("no temp dir");
+    let heartbeats = Heartbeats::new(dir.path());
+    let actions = Box::leak(heartbeats.shared_action().into_boxed_str());
+    let mut cluster = Cluster::start(&Options { actions, lease_ttl: "2s", ..Options::default() });
+    for fault in [Fault::Killed, Fault::Stopped] {
+        check_fault(&mut cluster, &heartbeats, fault);
+    }
+}
+
+#[test]
 #[ignore = "needs only root"]
 fn run_ends_when_its_guardians_fail_with_the_worker() {
     let dir = tempfile::tempdir().expect("no temp dir");
@@ -63,7 +74,8 @@ fn no_runs_overlap_across_a_hundred_lost_workers() {
     let cluster = |number: usize| {
         let dir = tempfile::tempdir().expect("no temp dir");
         let heartbeats = Heartbeats::new(dir.path());
-        let actions = Box::leak(heartbeats.action().into_boxed_str());
+        let action = if number == 0 { heartbeats.shared_action() } else { heartbeats.action() };
+        let actions = Box::leak(action.into_boxed_str());
         let options =
             Options { actions, simulate_hosts: true, lease_ttl: "2s", ..Options::default() };
         let mut cluster = Cluster::start(&options);

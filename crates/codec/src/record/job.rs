@@ -125,6 +125,7 @@ tagged! {
         4 => CouldNotStart(reason),
         5 => WorkerDead {},
         6 => WorkerShutdown {},
+        7 => Interrupted {},
         135 => Snoozed(snooze_ms),
         136 => BadResult(reason),
     }

@@ -27,6 +27,8 @@ record! {
         on_worker_loss,
         has_children,
         disconnect_timeout: disconnect_timeout_ms,
+        concurrency,
+        process_key,
         backoff as Backoff {
             first: backoff_ms,
             factor_percent: backoff_factor_percent with FACTOR,

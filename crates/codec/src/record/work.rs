@@ -77,6 +77,7 @@ tagged! {
         3 => Shutdown {},
         5 => LeaseLost {},
         6 => Unstarted {},
+        7 => Interrupted {},
     }
     encode {
         Self::Own => pb::Exit::default(),

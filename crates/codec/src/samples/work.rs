@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use stint_core::{
-    ActionOffer, BackfillChange, Command, Day, Epoch, FailedJob, Flow, Hold, JobSpec, Level,
-    NewJob, NewJobExtra, NewMaintenance, Offer, Parts, PeriodOutcome, Periods, Step, StepKind,
-    Template, TickPeriod, TimeRange, ValueRules, Workflow,
+    ActionOffer, ActionTraits, BackfillChange, Command, Day, Epoch, ExitCause, FailedJob, Flow,
+    Hold, JobSpec, Level, NewJob, NewJobExtra, NewMaintenance, Offer, Parts, PeriodOutcome,
+    Periods, Step, StepKind, Template, TickPeriod, TimeRange, ValueRules, Workflow,
 };
 
 use super::{JOB, capacity, worker_id};
@@ -30,6 +30,9 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
     let workflow = Some(Workflow::new(vec![step]).expect("a valid workflow").into());
     let actions = [("w".into(), ActionOffer { workflow, ..ActionOffer::default() })].into();
     let with_step = Offer { actions, ..offer.clone() };
+    let traits = ActionTraits { concurrency: 100, process_key: 7, ..ActionTraits::default() };
+    let shared = Offer { actions: [("a".into(), traits.into())].into(), ..offer.clone() };
+    let runs = vec![super::exit(ExitCause::Interrupted)];
     let range = TimeRange { after: at(5), until: at(7) };
     let dismiss =
         BackfillChange::Dismiss { cron: "a".into(), range, from: Some(Day(-1)), to: Some(Day(2)) };
@@ -40,6 +43,8 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
         ("returning_child", Command::Submit(retry)),
         ("values", Command::Offer(Box::new(offer))),
         ("step_encodings", Command::Offer(Box::new(with_step))),
+        ("concurrency", Command::Offer(Box::new(shared))),
+        ("interrupted", Command::Finish { worker: worker_id(), epoch: Epoch(3), runs }),
         ("dismiss_dates", Command::Backfill(Box::new(dismiss))),
     ]
 }

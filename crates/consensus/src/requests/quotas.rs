@@ -211,6 +211,7 @@ fn final_cause(exit: &Exit) -> Option<ExitCause> {
         | ExitCause::BadResult(_)
         | ExitCause::Snooze(_)
         | ExitCause::Unstarted
+        | ExitCause::Interrupted
         | ExitCause::Canceled
         | ExitCause::Shutdown
         | ExitCause::LeaseLost => None,

@@ -119,6 +119,9 @@ pub struct Drill {
     /// Run canaries only on the workers whose labels match, such as 'pool == batch'.
     #[arg(long = "where", value_name = "CONDITION", value_parser = selector)]
     pub selector: Option<String>,
+    /// Run the canaries of each worker in one process, as for an action with `concurrency`.
+    #[arg(long)]
+    pub concurrency: bool,
     /// How long the long canaries run, up to 10m. To reveal overlaps, use about three times the workers' lease.
     #[arg(long, value_name = "DURATION", value_parser = up_to_minutes::<10>, default_value = "30s")]
     pub job_time: Duration,

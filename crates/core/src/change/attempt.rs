@@ -19,13 +19,15 @@ pub(crate) enum Loss {
     Outage,
     /// The worker was stopped gracefully.
     Shutdown,
+    /// Only its shared process has ended.
+    Interruption,
 }
 
 impl Loss {
     const fn status(self) -> Status {
         match self {
             Self::Death | Self::Outage => Status::WorkerDead,
-            Self::Shutdown => Status::WorkerShutdown,
+            Self::Shutdown | Self::Interruption => Status::WorkerShutdown,
         }
     }
 
@@ -33,6 +35,7 @@ impl Loss {
         match self {
             Self::Death | Self::Outage => AttemptEnd::WorkerDead,
             Self::Shutdown => AttemptEnd::WorkerShutdown,
+            Self::Interruption => AttemptEnd::Interrupted,
         }
     }
 }
@@ -42,7 +45,7 @@ pub(crate) fn end_run(state: &mut State, id: JobId, end: AttemptEnd) -> Option<A
     let (now, job) = (state.now, state.jobs.get(&id)?);
     let (holder, need) = (job.running_attempt()?.worker, job.held_capacity());
     let place = job.extra().series;
-    let is_lost = matches!(end, AttemptEnd::WorkerDead | AttemptEnd::WorkerShutdown);
+    let is_lost = end.is_loss();
     state.change_worker(holder, |worker| {
         worker.runs.remove(&id);
         worker.capacity_in_use.release(&need);
@@ -122,7 +125,7 @@ pub(crate) fn lose(state: &mut State, events: &mut Events, id: JobId, loss: Loss
     }
     let must_hold = prepare_loss(state, events, id);
     let Some(job) = end_run(state, id, loss.attempt_end()) else { return };
-    let worker = job.extra().worker.filter(|_| loss != Loss::Shutdown);
+    let worker = job.extra().worker.filter(|_| matches!(loss, Loss::Death | Loss::Outage));
     let what = if loss == Loss::Outage { Phrase::lease_lost } else { Phrase::worker_lost };
     let worker = worker.map(|id| notify::worker_name(state, id));
     let detail = worker.map(|worker| what(&worker));

@@ -38,6 +38,7 @@ pub(crate) fn claim(
     state.index_ready(events);
     claim.start_preferred(state, events);
     claim.start_queued(state, events);
+    claim.fill_shared(state, events);
     disconnect::count_claim(state, id, claim.has_timeout);
     prefetch(state, events, id, &claim.firsts, scope.lengths());
     let held = state.worker(id).map_or(0, |worker| worker.runs.len());
@@ -112,6 +113,15 @@ impl Claim<'_> {
         }
     }
 
+    /// Fills the worker's shared processes. Only their first jobs count against the claim's `max`.
+    fn fill_shared(&mut self, state: &mut State, events: &mut Events) {
+        let left = ClaimScope::up_to(limits::CLAIM_MAX).max().saturating_sub(self.selected);
+        if let Some(worker) = state.workers.get(&self.worker).filter(|_| self.scope.max() > 0) {
+            let jobs = state.pick_shared(worker, left);
+            self.start(state, events, &jobs);
+        }
+    }
+
     fn pick(&self, state: &State, max: usize, by: SortBy, may_reserve: bool) -> Picked {
         let scope = self.scope.rest(max, self.selected);
         state.workers.get(&self.worker).map_or_default(|it| state.pick(it, &scope, by, may_reserve))
@@ -121,8 +131,7 @@ impl Claim<'_> {
     fn start(&mut self, state: &mut State, events: &mut Events, ids: &[JobId]) -> Vec<Arc<Job>> {
         let Some(worker) = state.workers.get(&self.worker) else { return Vec::new() };
         let with_traits = |job: &Arc<Job>| {
-            let offer = state.offer_by(worker, &job.spec.action);
-            let mut traits = offer.map_or_default(|offer| offer.traits);
+            let mut traits = state.traits_for(worker, job);
             traits.disconnect_timeout = disconnect::timeout_for(state, worker, job);
             (job.id, traits)
         };

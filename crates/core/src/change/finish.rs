@@ -31,6 +31,7 @@ pub(crate) fn finish(
                 ExitCause::Shutdown
                     | ExitCause::LeaseLost
                     | ExitCause::Unstarted
+                    | ExitCause::Interrupted
                     | ExitCause::Snooze(_)
             );
             run.result_encoding.as_deref().map_or(Ok(()), encoding_within_limits)?;
@@ -86,6 +87,7 @@ fn finish_one(state: &mut State, events: &mut Events, id: JobId, exit: Exit, is_
         ExitCause::Deadline => AttemptEnd::DeadlineExceeded,
         ExitCause::Shutdown => return attempt::lose(state, events, id, Loss::Shutdown),
         ExitCause::LeaseLost => return attempt::lose(state, events, id, Loss::Outage),
+        ExitCause::Interrupted => return attempt::lose(state, events, id, Loss::Interruption),
         ExitCause::Unstarted => return attempt::give_back(state, events, id),
         ExitCause::Snooze(delay) => return attempt::snooze(state, events, id, delay),
         ExitCause::CouldNotStart(reason) => AttemptEnd::CouldNotStart(truncated(reason)),

@@ -246,7 +246,7 @@ pub(crate) fn cause(level: Level, job: &Job) -> Phrase {
         Some(AttemptEnd::Snoozed(_)) => Phrase::still_snoozing(job.extra().attempt_count),
         Some(AttemptEnd::BadResult(why)) => why.phrase(),
         Some(AttemptEnd::WorkerDead) => Phrase::worker_died(),
-        Some(AttemptEnd::WorkerShutdown) => Phrase::worker_shut_down(),
+        Some(AttemptEnd::WorkerShutdown | AttemptEnd::Interrupted) => Phrase::worker_shut_down(),
     }
 }
 

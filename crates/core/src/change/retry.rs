@@ -17,8 +17,7 @@ pub(crate) fn id_for(state: &State, failing: &Job) -> Option<JobId> {
         && matches!(end, Some((_, AttemptEnd::Exited(SENDER_EXIT_REFUSED))));
     // A replica ends the retries of the failures that workers report, but it does not see this one.
     let is_over_quota =
-        matches!(end, Some((_, AttemptEnd::WorkerDead | AttemptEnd::WorkerShutdown)))
-            && state.lacks_storage(&failing.spec.action);
+        end.is_some_and(|(_, end)| end.is_loss()) && state.lacks_storage(&failing.spec.action);
     (is_due && has_worker && !is_refused && !is_over_quota)
         .then(|| new_job::free_id(state, failing.id, state.now, "retry".to_owned()))
 }

@@ -73,10 +73,8 @@ fn put(
     let (number, bytes) = usage(state.secrets(), &new);
     at_most("secrets of all teams", number, limits::SECRETS_MAX)?;
     at_most("bytes of secrets of all teams", bytes, limits::SECRETS_BYTES_MAX)?;
-    let previous = state.secrets.by_id.insert(new.id.clone(), Arc::new(new));
-    if previous.is_none_or(|previous| previous.is_lost()) {
-        events.push(Event::SecretsChanged);
-    }
+    state.secrets.by_id.insert(new.id.clone(), Arc::new(new));
+    events.push(Event::SecretsChanged);
     Ok(())
 }
 

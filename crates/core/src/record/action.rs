@@ -49,7 +49,9 @@ impl ActionOffer {
         let mut placements = own.into_iter().chain(self.placement.as_deref());
         let default =
             placements.any(Placement::is_for_one_host).then_some(DISCONNECT_TIMEOUT_PINNED);
-        self.traits.disconnect_timeout.or(default).filter(|timeout| timeout.as_ms() > 0)
+        let timeout = self.traits.disconnect_timeout.or(default);
+        // A shared process ends with its worker's lease.
+        timeout.filter(|timeout| timeout.as_ms() > 0 && !self.traits.is_shared())
     }
 
     /// Checks whether the action's placement allows this worker.
@@ -75,6 +77,22 @@ pub struct ActionTraits {
     /// How long a run continues after its worker's lease has ended. On an action, `None` selects the default
     /// and zero turns it off. On an attempt it is the value in force, and never zero.
     pub disconnect_timeout: Option<Span>,
+    /// The jobs that one shared process runs at once. Zero gives each running job a process of its own.
+    pub concurrency: u32,
+    /// A number that the actions with the same shared process have in common. On an action, zero stands for its name.
+    pub process_key: u32,
+}
+
+impl ActionTraits {
+    pub const fn is_shared(&self) -> bool {
+        self.concurrency > 0
+    }
+
+    /// Hashes the name of an action or application with FNV-1a. After a collision, two processes share one limit.
+    pub fn process_key_of(kind: &str, name: &str) -> u32 {
+        let add = |sum: u32, byte: u8| (sum ^ u32::from(byte)).wrapping_mul(0x0100_0193);
+        kind.bytes().chain([0]).chain(name.bytes()).fold(0x811c_9dc5, add).max(1)
+    }
 }
 
 /// The policy for a job whose worker is lost.

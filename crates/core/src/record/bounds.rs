@@ -212,6 +212,7 @@ fn offer_within_limits(level: Level, offer: &ActionOffer) -> Result<(), Refusal>
     at_most("length of a parameter name", longest, limits::NAME_BYTES_MAX)?;
     at_most("number of tags", offer.tags.len(), ActionOffer::TAGS_MAX)?;
     at_most("code_version", offer.values.version.unwrap_or(0), limits::CODE_VERSION_MAX)?;
+    at_most("concurrency", offer.traits.concurrency, limits::CONCURRENCY_MAX)?;
     let retries = offer.defaults.retries.unwrap_or(0);
     at_most("retries", retries, limits::RETRIES_MAX)?;
     let timeout = offer.traits.disconnect_timeout.unwrap_or_default().as_ms();

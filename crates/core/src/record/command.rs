@@ -412,6 +412,8 @@ pub enum ExitCause {
     LeaseLost,
     /// The worker gives back a prefetched job that it has not started.
     Unstarted,
+    /// Its shared process crashed, was killed because of another job, or could not start.
+    Interrupted,
     /// The process could not be started, for the given reason.
     CouldNotStart(String),
 }

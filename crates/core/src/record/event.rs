@@ -95,7 +95,7 @@ pub enum Event {
     CalendarDeleted(String),
     /// Rules were added, changed or removed.
     RulesDeclared,
-    /// A stored secret became available or unavailable. Not emitted for a new value.
+    /// A stored secret was set, deleted or lost.
     SecretsChanged,
     /// Jobs that were waiting for a limit or a preferred worker may now be claimable.
     LimitFreed,

@@ -303,8 +303,7 @@ impl Job {
     /// Returns when it last lost its worker.
     pub(crate) fn lost_at(&self) -> Option<Timestamp> {
         let mut ends = self.extra().attempts.iter().filter_map(|attempt| attempt.end.as_ref());
-        ends.rfind(|(_, end)| matches!(end, AttemptEnd::WorkerDead | AttemptEnd::WorkerShutdown))
-            .map(|(at, _)| *at)
+        ends.rfind(|(_, end)| end.is_loss()).map(|(at, _)| *at)
     }
 
     /// Returns the later of `at` and its release.
@@ -466,5 +465,12 @@ impl After {
     /// Returns the predecessors that have not finished.
     pub fn unfinished(&self) -> impl Iterator<Item = JobId> {
         self.jobs.iter().filter(|one| one.conclusion.is_none()).map(|one| one.job)
+    }
+}
+
+impl AttemptEnd {
+    /// Returns whether the job lost its worker or its process, and had no outcome of its own.
+    pub const fn is_loss(&self) -> bool {
+        matches!(self, Self::WorkerDead | Self::WorkerShutdown | Self::Interrupted)
     }
 }

@@ -274,6 +274,8 @@ pub enum AttemptEnd {
     WorkerDead,
     /// The worker shut down gracefully.
     WorkerShutdown,
+    /// Its shared process ended first. The job's later attempts run alone.
+    Interrupted,
 }
 
 impl Job {

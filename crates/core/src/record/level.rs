@@ -37,6 +37,9 @@ pub enum Feature {
 
     /// The state has the role of each replica, and a worker keeps its runs through a restore or repair.
     Takeovers,
+
+    /// A process runs several jobs at once.
+    SharedProcesses,
 }
 
 impl Feature {
@@ -48,6 +51,7 @@ impl Feature {
             | Self::LastingWork
             | Self::PeriodOutcomes
             | Self::Takeovers
+            | Self::SharedProcesses
             | Self::LargeValues => Level(10),
         }
     }

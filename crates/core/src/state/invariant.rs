@@ -39,6 +39,8 @@ pub enum Violation {
     Capacity(WorkerId),
     #[error("a series of prefetched jobs does not hold exactly one slot, or is not indexed")]
     Series,
+    #[error("the numbers of jobs in shared processes are wrong")]
+    SharedRuns,
     /// The last attempt is open although the job is not running, or the reverse.
     #[error("the last attempt of job {0} does not match its status {1}")]
     Attempt(JobId, Status),
@@ -149,9 +151,8 @@ pub fn check(state: &State) -> Result<(), Violation> {
         return Err(Violation::Paused { paused: state.paused.len() });
     }
     state.workers.keys().try_for_each(|id| check_worker(state, *id))?;
-    if !state.series_are_valid() {
-        return Err(Violation::Series);
-    }
+    state.series_are_valid().ok_or(Violation::Series)?;
+    state.shared_runs_are_valid().ok_or(Violation::SharedRuns)?;
     check_waits(state)?;
     check_family(state)?;
     if let Some(job) = state.invalid_flow().or_else(|| state.overlooked_run()) {

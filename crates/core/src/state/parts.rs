@@ -314,6 +314,7 @@ impl State {
         self.index.insert(&job);
         self.flows.insert(&job);
         self.series.update(None, &job);
+        self.shared_runs.update(None, &job);
         if job.is_claimable() {
             self.enqueue(&job);
         }

@@ -55,9 +55,10 @@ impl SeriesIndex {
 }
 
 impl State {
-    /// Returns the number of jobs that the worker's leases let it run at once.
+    /// Returns the number of jobs that count against the worker's `runs_max`.
     pub(crate) fn slots_used(&self, worker: &Worker) -> usize {
-        worker.runs.len().saturating_sub(self.series.counts.get(&worker.id).copied().unwrap_or(0))
+        let prefetched = self.series.counts.get(&worker.id).copied().unwrap_or(0);
+        worker.runs.len().saturating_sub(prefetched + self.shared_runs.on(worker.id))
     }
 
     /// Checks whether the worker has reported a `runs_max`, and runs that many jobs.
@@ -87,6 +88,7 @@ impl State {
         // `stint apply` refuses the last three, but a worker's own file or another set can still bring them about.
         let is_possible = !self.workers.get(&run.worker)?.replays(OldRule::WorkerLacksSeries)
             && run.number == 1
+            && self.shared_process(self.workers.get(&run.worker)?, action).is_none()
             && job.extra().reclaims == 0
             && job.workspace().is_none()
             && run.traits.on_worker_loss == OnWorkerLoss::Reclaim

@@ -81,6 +81,10 @@ impl Teams {
         }
         let Some(team) = self.owners.get(&job.spec.action) else { return };
         self.shares.move_capacity(team, &job.need(), from, to);
+        // Such a job takes none of the worker's slots.
+        if job.extra().attempts.last().is_some_and(|run| run.traits.is_shared()) {
+            return;
+        }
         if let Some(key) = from.map(|worker| (worker, team.clone()))
             && let Some(runs @ 2..) = self.runs.remove(&key)
         {

@@ -160,7 +160,7 @@ impl fmt::Display for WaitReason {
             Self::Saturated { bottleneck, .. } => {
                 write!(f, "the workers that could run it are saturated ({bottleneck})")
             }
-            Self::Full(_) => f.write_str("the workers that could run it are at their worker.runs_max"),
+            Self::Full(_) => f.write_str("the workers that could run it are at their worker.runs_max, or at its concurrency"),
             Self::Limit { of, max_running } => {
                 write!(f, "{of} is at its max_running of {max_running}")
             }
@@ -377,7 +377,10 @@ impl State {
         }
         let has_slot = |it: &Worker| self.closed_share_on(it, action, &shape.need).is_none();
         // A notification needs no slot.
-        let is_full = |it: &Worker| self.is_full(it) && !action.starts_with(SENDER_PREFIX);
+        let is_full = |it: &Worker| {
+            self.is_full(it) && !action.starts_with(SENDER_PREFIX)
+                || self.shared_process(it, action).is_some_and(|process| process.free == 0)
+        };
         // Fast path: every submission calls this, and usually one of the first workers can take the job.
         let could_take = |worker: &Worker| {
             worker.is_ready()

@@ -4,6 +4,7 @@ mod after;
 mod budget;
 mod cancel;
 mod cluster;
+mod concurrency;
 mod cost;
 mod declare;
 mod edits;

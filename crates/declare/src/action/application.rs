@@ -59,6 +59,7 @@ impl Action {
             && self.confinement == other.confinement
             && self.merges_stderr == other.merges_stderr
             && self.reuse == other.reuse
+            && self.traits.concurrency == other.traits.concurrency
             && self.preloads == other.preloads
     }
 

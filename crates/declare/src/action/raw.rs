@@ -43,6 +43,7 @@ table! {
     prefer: Option<Choice<Prefer>> = action.placement.as_ref().and_then(|it| Some(line(it.prefer?.name()))),
     pub(super) reuse: Option<Spanned<u32>> => reuse,
     pub(super) preload: Option<Spanned<bool>> => preloads,
+    pub(super) concurrency: Option<Spanned<u32>> => traits.concurrency,
     pub working_dir: Option<Spanned<PathBuf>> => working_dir,
     #[serde(default)]
     pub(super) environment: Strings => environment,

@@ -64,6 +64,7 @@ fn validate(
     check_confinement(&mut errors, &raw);
     check_reuse(&mut errors, command.as_ref(), &raw);
     check_preload(&mut errors, command.as_ref(), &raw);
+    check_concurrency(&mut errors, command.as_ref(), &raw);
     check_container(&mut errors, &raw);
     check_leave_background(&mut errors, &raw);
     if let Some(timeout) = &raw.disconnect_timeout
@@ -92,6 +93,9 @@ fn validate(
     let mut action = raw.read(Action { placement, ..Action::new(command) });
     action.declarations.parameters = parameters;
     action.defaults.retries.take_if(|count| *count == 0);
+    if action.traits.concurrency == 1 {
+        action.traits.concurrency = 0;
+    }
     Ok(action)
 }
 
@@ -144,6 +148,29 @@ fn check_reuse(errors: &mut Errors, command: Option<&CommandLine>, raw: &Raw) {
 fn check_preload(errors: &mut Errors, command: Option<&CommandLine>, raw: &Raw) {
     if let Some(preload) = raw.preload.as_ref().filter(|preload| *preload.get_ref()) {
         check_shared_start(errors, preload, "preload", command, raw);
+    }
+}
+
+/// Validates `concurrency`, which conflicts with the settings that need a process for each job.
+fn check_concurrency(errors: &mut Errors, command: Option<&CommandLine>, raw: &Raw) {
+    errors.check_range("concurrency", raw.concurrency.as_ref(), 1..=limits::CONCURRENCY_MAX);
+    let Some(jobs) = raw.concurrency.as_ref().filter(|jobs| *jobs.get_ref() > 1) else { return };
+    check_shared_start(errors, jobs, "concurrency", command, raw);
+    let is_on = |key: &Option<Spanned<bool>>| key.as_ref().is_some_and(|it| *it.get_ref());
+    let timeout = raw.disconnect_timeout.as_ref().map_or(0, |it| it.get_ref().span().as_ms());
+    for (key, is_set) in [
+        ("cpu_time", raw.cpu_time.is_some()),
+        ("disconnect_timeout", timeout > 0),
+        ("leave_background", is_on(&raw.leave_background)),
+        ("preload", is_on(&raw.preload)),
+        ("wait_for_background", raw.wait_for_background == Some(true)),
+    ] {
+        if is_set {
+            let what = format!(
+                "cannot be combined with `{key}`, which needs a process for each job: remove one of them"
+            );
+            errors.report(jobs, "concurrency", &what);
+        }
     }
 }
 

@@ -185,6 +185,8 @@ fn prefetch_problem(limits: &ActionLimits, action: Option<&Action>) -> Option<St
         "`concurrency_key`, because jobs with different keys would share a slot"
     } else if action.is_some_and(|it| it.traits.on_worker_loss == OnWorkerLoss::Abandon) {
         "`on_worker_loss = \"abandon\"`, because it is unknown which jobs a lost worker has started"
+    } else if action.is_some_and(|it| it.traits.is_shared()) {
+        "`concurrency`, because a shared process already gets its jobs in batches"
     } else if action.is_some_and(|it| it.workflow.is_some()) {
         "`steps`, because no worker runs a workflow itself"
     } else {

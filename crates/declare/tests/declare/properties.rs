@@ -127,6 +127,7 @@ fn action() -> impl Strategy<Value = Action> {
                     } else {
                         OnWorkerLoss::Reclaim
                     },
+                    ..ActionTraits::default()
                 },
                 output: OutputLimits { lines_max, ..OutputLimits::default() },
                 merges_stderr,

@@ -71,7 +71,7 @@ fn timeline_attempt(page: &Timeline, job: &Job, attempt: &Attempt) -> v0::Timeli
         Some(AttemptEnd::Snoozed(_)) => Status::Waiting,
         Some(AttemptEnd::Canceled) => Status::Cancel,
         Some(AttemptEnd::WorkerDead) => Status::WorkerDead,
-        Some(AttemptEnd::WorkerShutdown) => Status::WorkerShutdown,
+        Some(AttemptEnd::WorkerShutdown | AttemptEnd::Interrupted) => Status::WorkerShutdown,
         Some(
             AttemptEnd::Exited(_)
             | AttemptEnd::Signaled(_)

@@ -83,6 +83,7 @@ impl LocalCluster {
             max_errors: 1.0,
             announces_faults: true,
             selector: None,
+            shares_processes: false,
             listen: None,
             advertise: None,
             note: print::note,

@@ -354,7 +354,7 @@ impl Agent {
     pub(super) fn on_refreshed(&mut self, refreshed: Option<Refreshed>) {
         let Some(mut refreshed) = refreshed else { return self.declared.invalidate() };
         let teams = self.declared.teams_changed_by(&refreshed);
-        self.context.clear_pools_of(|team| teams.contains(team));
+        self.retire_processes(|team| teams.contains(team));
         let all = refreshed.all.take();
         let has_catalog = all.is_some();
         let mut has_changes = self.declared.apply(refreshed);

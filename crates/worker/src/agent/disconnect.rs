@@ -119,7 +119,7 @@ impl Agent {
         let ended_at = self.context.lease.expire();
         self.phase = Phase::Disconnected(epoch);
         self.renewal.at = Instant::now();
-        self.context.clear_pools();
+        self.retire_processes(|_| true);
         self.load.admission.lost_lease();
         let (surviving, others): (Vec<_>, Vec<_>) = self
             .inventory

@@ -41,7 +41,7 @@ impl Agent {
         if self.finishing.began_at.is_none() {
             self.finishing.began_at = Some(Instant::now());
             tracing::info!(
-                runs = self.inventory.running().len(),
+                runs = self.inventory.running().count(),
                 finish_limit = ?self.config.finish_limit,
                 "the worker takes no new jobs, and waits for its running jobs"
             );

@@ -53,6 +53,8 @@ pub(super) struct Outgoing {
     exits_due: Option<Instant>,
     parked_runs: mpsc::UnboundedReceiver<Parked>,
     parked: BTreeMap<LeaseId, Parked>,
+    /// The leases of the jobs in `parked`.
+    leases: BTreeSet<LeaseId>,
     /// When the handover became ready, apart from the final lease renewal.
     ready_at: Option<Boottime>,
 }
@@ -116,18 +118,21 @@ impl Agent {
     pub(super) fn on_handover_event(&mut self, event: Event) {
         match event {
             Event::Requested(request) => {
-                self.context.clear_pools();
+                self.retire_processes(|_| true);
                 self.upgrade.outgoing = Some(Outgoing {
                     request,
                     deadline: Instant::now() + HANDOVER_TIMEOUT,
                     exits_due: Some(Instant::now() + HANDOVER_EXIT_TIMEOUT),
                     parked_runs: self.context.parking.request(),
                     parked: BTreeMap::new(),
+                    leases: BTreeSet::new(),
                     ready_at: None,
                 });
             }
             Event::Parked(parked) => {
                 if let Some(outgoing) = &mut self.upgrade.outgoing {
+                    outgoing.leases.insert(parked.lease);
+                    outgoing.leases.extend(parked.saved.iter().flat_map(format::ParkedRun::leases));
                     outgoing.parked.insert(parked.lease, *parked);
                 }
             }
@@ -146,7 +151,7 @@ impl Agent {
     }
 
     fn blocking_reason(&self, outgoing: &Outgoing) -> String {
-        let busy = self.inventory.running().filter(|lease| !outgoing.parked.contains_key(lease));
+        let busy = self.inventory.running().filter(|lease| !outgoing.leases.contains(lease));
         let jobs = busy.filter_map(|lease| self.inventory.job(lease));
         let jobs: Vec<_> = jobs.take(HANDOVER_JOBS_LISTED_MAX).map(|job| job.to_string()).collect();
         if jobs.is_empty() {
@@ -169,7 +174,12 @@ impl Agent {
             outgoing.fail(Error::Busy("the worker has no lease from the cluster".to_owned()));
             return None;
         };
-        let is_ready = outgoing.parked.len() == self.inventory.running().len()
+        // A process that has started during the handover has got all its jobs.
+        if !self.expects_jobs() {
+            self.retire_processes(|_| true);
+        }
+        let is_ready = self.inventory.running().all(|lease| outgoing.leases.contains(&lease))
+            && outgoing.parked.len() == self.runs.len()
             && self.inventory.is_reported()
             && self.disconnects.is_reported()
             && (outgoing.exits_due.is_none() || self.context.retiring.is_empty())
@@ -230,7 +240,8 @@ impl Agent {
     /// Continues the epoch and the runs of the previous executable. Call it before any guardian is started.
     pub(crate) fn adopt(&mut self, handover: Handover) -> io::Result<Adoption> {
         let Handover { worker, mut files } = handover;
-        let (epoch, runs) = (Epoch(worker.epoch), worker.runs.len());
+        let runs = worker.runs.iter().map(|run| run.leases().len()).sum();
+        let epoch = Epoch(worker.epoch);
         self.phase = Phase::Active(epoch);
         self.last_lease = LeaseId(worker.last_lease);
         self.series.adopted_up_to = self.last_lease;
@@ -253,6 +264,10 @@ impl Agent {
             }
             let has_process = guardian.is_some();
             let mut files = files.split_front(saved.file_count);
+            if let format::Work::Shared(shared) = saved.work {
+                self.adopt_shared((run_id, epoch), *shared, files)?;
+                continue;
+            }
             let (sender, orders) = watch::channel(Orders::default());
             let timeout = worker.disconnect_timeouts_ms.get(&run_id.lease.0).copied();
             let timeout = Duration::from_millis(timeout.unwrap_or(0));
@@ -277,6 +292,10 @@ impl Agent {
         }
         guardians.extend(all_preloaded.into_keys());
         handle::reap_children_except(&guardians)?;
+        Ok(self.await_confirmation(epoch, runs))
+    }
+
+    fn await_confirmation(&mut self, epoch: Epoch, runs: usize) -> Adoption {
         let (confirm, confirmed) = oneshot::channel();
         if self.context.lease.is_valid() {
             tracing::info!(%epoch, runs, "adopted the runs of the previous program");
@@ -284,7 +303,7 @@ impl Agent {
         } else {
             self.end_epoch("the lease expired during the upgrade");
         }
-        Ok(Adoption(confirmed))
+        Adoption(confirmed)
     }
 
     /// Returns the process that has forked a run, and adds it to `adopted` by its guardian's PID. If the lease has

@@ -1,12 +1,14 @@
 //! Tracks the worker's active runs, and the results that it still has to report.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use stint_core::{Exit, Finished, JobId, JobResult, LeaseId};
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::task::Id;
 use tokio::time::Instant;
 
+use crate::executors::shared::Input;
 use crate::host::proc::RunId;
 use crate::limits::{
     LAST_LINES_BYTES_MAX, REPORT_RESULT_BYTES_MAX, REPORT_RUNS_MAX, SHORT_RUN_MAX,
@@ -19,6 +21,8 @@ use crate::run::orders::Orders;
 #[derive(Debug, Default)]
 pub(crate) struct Inventory {
     running: BTreeMap<LeaseId, Running>,
+    /// The jobs in shared processes, which do not count against `runs_max`.
+    rows: BTreeMap<LeaseId, RunningRow>,
     ended: VecDeque<Finished>,
     /// The leases in `ended`, and those whose report is in flight.
     unreported: BTreeSet<LeaseId>,
@@ -34,7 +38,14 @@ struct Running {
     started_at: Instant,
 }
 
-/// A run whose task has ended.
+#[derive(Debug)]
+struct RunningRow {
+    job: JobId,
+    process: mpsc::UnboundedSender<Input>,
+    orders: Cell<Orders>,
+}
+
+/// A run that has ended.
 #[derive(Debug)]
 pub(crate) struct EndedRun {
     pub(crate) run_id: RunId,
@@ -64,6 +75,31 @@ impl Inventory {
         self.was_last_run_short = now < started_at + SHORT_RUN_MAX;
         let is_lost = orders.borrow().is_lost;
         Some(EndedRun { run_id: RunId { lease, job }, has_process, is_lost })
+    }
+
+    /// Adds a job that runs in a shared process.
+    pub(crate) fn begin_row(&mut self, run_id: RunId, process: mpsc::UnboundedSender<Input>) {
+        self.rows
+            .insert(run_id.lease, RunningRow { job: run_id.job, process, orders: Cell::default() });
+    }
+
+    pub(crate) fn orders_of_row(&self, lease: LeaseId) -> Orders {
+        self.rows.get(&lease).map_or_default(|row| row.orders.get())
+    }
+
+    /// Removes and returns a job of a shared process.
+    pub(crate) fn end_row(&mut self, lease: LeaseId) -> Option<EndedRun> {
+        let RunningRow { job, orders, .. } = self.rows.remove(&lease)?;
+        Some(EndedRun {
+            run_id: RunId { lease, job },
+            has_process: false,
+            is_lost: orders.get().is_lost,
+        })
+    }
+
+    /// Removes the jobs of shared processes whose tasks have crashed.
+    pub(crate) fn remove_orphaned_rows(&mut self) {
+        self.rows.retain(|_, row| !row.process.is_closed());
     }
 
     /// Queues an exit without a result or measurements for reporting.
@@ -136,17 +172,23 @@ impl Inventory {
     pub(crate) fn order(&self, lease: LeaseId, change: impl Fn(&mut Orders)) {
         if let Some(run) = self.running.get(&lease) {
             update_orders(run, change);
+        } else if let Some(row) = self.rows.get(&lease) {
+            let mut orders = row.orders.get();
+            change(&mut orders);
+            if row.orders.replace(orders) != orders {
+                row.process.send(Input::Order(lease, orders)).ok();
+            }
         }
     }
 
     /// Updates the stop requests of all runs.
     pub(crate) fn order_all(&self, change: impl Fn(&mut Orders)) {
-        self.running.values().for_each(|run| update_orders(run, &change));
+        self.running().for_each(|lease| self.order(lease, &change));
     }
 
     /// Returns the leases of the active runs.
-    pub(crate) fn running(&self) -> impl ExactSizeIterator<Item = LeaseId> {
-        self.running.keys().copied()
+    pub(crate) fn running(&self) -> impl Iterator<Item = LeaseId> {
+        self.running.keys().chain(self.rows.keys()).copied()
     }
 
     /// Returns the leases of the queued results.
@@ -156,12 +198,12 @@ impl Inventory {
 
     /// Returns the job that runs under `lease`.
     pub(crate) fn job(&self, lease: LeaseId) -> Option<JobId> {
-        self.running.get(&lease).map(|run| run.job)
+        self.running.get(&lease).map(|run| run.job).or_else(|| Some(self.rows.get(&lease)?.job))
     }
 
     /// Returns whether no run is active.
     pub(crate) fn is_idle(&self) -> bool {
-        self.running.is_empty()
+        self.running.is_empty() && self.rows.is_empty()
     }
 
     /// Returns whether the cluster has received all results.

@@ -82,7 +82,7 @@ impl Agent {
         self.owners.invalidate();
         self.pending_offer.add();
         self.host_facts.invalidate();
-        self.context.clear_pools();
+        self.retire_processes(|_| true);
     }
 
     /// Starts and stops watching the code of applications, after the declared actions have changed.

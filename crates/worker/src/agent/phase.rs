@@ -89,12 +89,12 @@ impl Agent {
     pub(super) fn end_epoch(&mut self, why: &str) {
         if let Some(epoch) = self.phase.epoch() {
             self.last_epoch = Some(epoch);
-            let runs = self.inventory.running().len();
+            let runs = self.inventory.running().count();
             tracing::warn!(%epoch, runs, why, "the worker's epoch ended; killing its runs");
             self.load.admission.lost_lease();
         }
         self.context.lease.end();
-        self.context.clear_pools();
+        self.retire_processes(|_| true);
         self.inventory.order_all(|orders| orders.is_lost = true);
         self.inventory.forget_all();
         self.series = HeldSeries::default();

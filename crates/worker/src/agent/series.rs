@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use super::Agent;
 use super::phase::Phase;
+use super::work::Kind;
 use crate::host::proc::RunId;
 use crate::limits::SERIES_HOLD_MAX;
 use crate::run::kept::Kept;
@@ -49,7 +50,7 @@ struct Series {
 struct HeldJob {
     run_id: RunId,
     job: Arc<Job>,
-    is_notification: bool,
+    kind: Kind,
     parents: Vec<String>,
 }
 
@@ -81,12 +82,7 @@ impl HeldSeries {
 
 impl Agent {
     /// Holds a claimed job if it is behind another in a series. Returns false if it should start now.
-    pub(super) fn hold(
-        &mut self,
-        job: &Arc<Job>,
-        is_notification: bool,
-        parents: &[String],
-    ) -> bool {
+    pub(super) fn hold(&mut self, job: &Arc<Job>, kind: Kind, parents: &[String]) -> bool {
         let Some((SeriesPlace { first, .. }, lease)) = job.extra().series.zip(job.lease()) else {
             return false;
         };
@@ -109,7 +105,7 @@ impl Agent {
             is_short,
         });
         let (job, parents) = (Arc::clone(job), parents.to_vec());
-        series.waiting.push_back(HeldJob { run_id, job, is_notification, parents });
+        series.waiting.push_back(HeldJob { run_id, job, kind, parents });
         if series.waiting.len() == 1 && self.inventory.job(series.current).is_some() {
             self.context.report(series.current, |report| report.has_successor = true);
         }
@@ -139,7 +135,7 @@ impl Agent {
                 let previous = std::mem::replace(&mut series.current, next.run_id.lease);
                 self.series.continued.insert(previous);
                 let kept = self.series.kept.remove(&previous);
-                self.start_job(&next.job, next.is_notification, &next.parents, kept);
+                self.start_job(&next.job, next.kind, &next.parents, kept);
                 if !series.waiting.is_empty() && self.inventory.job(series.current).is_some() {
                     self.context.report(series.current, |report| report.has_successor = true);
                 }

@@ -40,7 +40,7 @@ impl Agent {
         self.drain_deadline = None;
         self.is_drain_overdue = true;
         self.series.end_all(now);
-        let runs = self.inventory.running().len();
+        let runs = self.inventory.running().count();
         tracing::info!(runs, "the drain deadline has passed; stopping the remaining runs");
         let kill_at = now + self.config.drain_limit;
         self.inventory.order_all(|orders| {
@@ -49,9 +49,9 @@ impl Agent {
     }
 
     pub(super) fn begin_shutdown(&mut self) {
-        let runs = self.inventory.running().len();
+        let runs = self.inventory.running().count();
         tracing::info!(runs, "the worker is shutting down");
-        self.context.clear_pools();
+        self.retire_processes(|_| true);
         let kill_at = Instant::now() + self.config.drain_limit;
         self.inventory.order_all(|orders| orders.end_by = Some(kill_at));
         self.stopping =
@@ -61,7 +61,7 @@ impl Agent {
     /// Leaves the cluster once all runs have finished and are reported.
     pub(super) fn leave(&mut self, now: Instant) {
         let is_idle = self.inventory.is_idle();
-        let has_retired = self.context.retiring.is_empty();
+        let has_retired = self.context.retiring.is_empty() && self.runs.is_empty();
         let may_propose = !self.in_flight.is_epoch_change && self.paused_until.is_none();
         let is_settled = self.inventory.is_reported()
             && self.runs_to_sweep.is_empty()

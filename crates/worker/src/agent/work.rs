@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use stint_core::{COMPACTION_ACTION, Command, Epoch, Exit, ExitCause, Job, LeaseId, WorkerStatus};
+use stint_core::{
+    Attempt, COMPACTION_ACTION, Command, Epoch, Exit, ExitCause, Job, LeaseId, WorkerStatus,
+};
 use stint_declare::{Action, OutputLimits};
 use stint_failpoint::failpoint;
 use stint_worker_api::{Update, WorkerState};
@@ -14,17 +16,30 @@ use tokio::time::Instant;
 
 use super::Agent;
 use super::claims::Share;
+use super::inventory::EndedRun;
 use super::phase::Phase;
 use super::proposals::Proposal;
 use crate::config::accepts::Rule;
 use crate::executors::notify::{self, SendPolicy};
 use crate::executors::{self, builtin, compaction, simulated, webhook};
 use crate::host::proc::RunId;
+use crate::limits::ALONE_REUSE;
 use crate::output::pump::OutputSink;
 use crate::requirements::secret_names;
 use crate::run::kept::Kept;
 use crate::run::orders::Orders;
-use crate::run::{self, ClaimedJob, Context};
+use crate::run::{self, ClaimedJob, Context, Report};
+
+/// The kind of process that a claimed job needs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    /// The one that its attempt names.
+    Ordinary,
+    /// One of its own, because its shared process has returned it.
+    Alone,
+    /// One of its own, which gets a notification's variables.
+    Notification,
+}
 
 impl Agent {
     /// Reports the next batch of finished runs, and claims their successors if any are waiting.
@@ -80,10 +95,11 @@ impl Agent {
             }
             Update::Claimed { job, is_notification, has_backlog, parents } => {
                 if self.accept_claimed(&job) {
-                    let is_held = self.hold(&job, is_notification, &parents);
+                    let kind = if is_notification { Kind::Notification } else { Kind::Ordinary };
+                    let is_held = self.hold(&job, kind, &parents);
                     self.in_flight.claim.on_job(&job.spec.action, has_backlog, is_held);
                     if !is_held {
-                        self.start_job(&job, is_notification, &parents, None);
+                        self.start_job(&job, kind, &parents, None);
                     }
                 } else {
                     self.watch_adopted(&job);
@@ -100,7 +116,10 @@ impl Agent {
                 self.series.remove(lease);
                 self.inventory.order(lease, |orders| orders.is_lost = true);
             }
-            Update::Declared => self.declared.invalidate(),
+            Update::Declared => {
+                self.declared.invalidate();
+                self.shared.close_with_secrets();
+            }
             Update::ClockAhead(minutes) => self.on_clock_skew(minutes),
             Update::Stopped(error) => self.on_fatal_error(error),
         }
@@ -112,6 +131,7 @@ impl Agent {
         self.stop_counting_jobs(Instant::now());
         self.series.end_all(Instant::now());
         self.declared.invalidate();
+        self.shared.close_with_secrets();
         self.disconnects.delivered.clear();
         if self.phase.epoch() != Some(epoch) {
             return;
@@ -126,7 +146,14 @@ impl Agent {
         // A run that its guardian killed at lease expiry may end before the expiry event arrives. That signal
         // must not be reported as the job's result.
         self.check_lease();
-        let Some(ended) = self.inventory.end(task, Instant::now()) else { return };
+        let Some(ended) = self.inventory.end(task, Instant::now()) else {
+            if let Err(error) = result {
+                tracing::error!(%error, "the task of a shared process crashed, which is a bug");
+                self.inventory.remove_orphaned_rows();
+                self.end_epoch("a run crashed");
+            }
+            return;
+        };
         self.disk.end(ended.run_id.lease, result.as_mut().ok().and_then(Option::as_mut));
         let mut report = self.context.take_report(ended.run_id.lease);
         if let Some(usage) =
@@ -147,6 +174,16 @@ impl Agent {
             self.load.admission.disk_failed(Instant::now());
             self.series.end_all(Instant::now());
         }
+        self.queue_result(&ended, result, report);
+    }
+
+    /// Queues the result of a run for reporting, or handles its lack of one.
+    pub(super) fn queue_result(
+        &mut self,
+        ended: &EndedRun,
+        result: Result<Option<Exit>, JoinError>,
+        report: Report,
+    ) {
         if self.phase == Phase::CleaningUp {
             // One search covers all leftovers once the last run has ended.
             return;
@@ -184,7 +221,7 @@ impl Agent {
     pub(super) fn start_job(
         &mut self,
         job: &Arc<Job>,
-        is_notification: bool,
+        kind: Kind,
         parents: &[String],
         kept: Option<Kept>,
     ) {
@@ -203,6 +240,21 @@ impl Agent {
             self.inventory.report(run_id, exit);
             return;
         }
+        let may_share = kind == Kind::Ordinary && attempt.traits.is_shared();
+        if !may_share || self.start_shared(run_id, job, parents).is_none() {
+            self.start_task(job, attempt, kind, parents, kept);
+        }
+    }
+
+    fn start_task(
+        &mut self,
+        job: &Arc<Job>,
+        attempt: &Attempt,
+        kind: Kind,
+        parents: &[String],
+        kept: Option<Kept>,
+    ) {
+        let run_id = RunId { lease: attempt.lease, job: job.id };
         let (sender, orders) = watch::channel(Orders::default());
         let name = &job.spec.action;
         let action = self.find_action(name);
@@ -211,7 +263,7 @@ impl Agent {
         let task = if let Some((action, rule)) = action {
             let mut context = self.context.configured(&self.config, rule);
             context.parent_results = self.parent_results(job, &action, parents);
-            self.start_command(context, claimed(), action, is_notification, kept, orders)
+            self.start_command(context, claimed(), action, kind, kept, orders)
         } else if let Some((parameter, _)) = job.inputs().next() {
             let reason =
                 format!("\"{name}\" has no command here to read the input \"{parameter}\"");
@@ -269,13 +321,17 @@ impl Agent {
         &mut self,
         mut context: Context,
         claimed: ClaimedJob,
-        action: Arc<Action>,
-        is_notification: bool,
+        mut action: Arc<Action>,
+        kind: Kind,
         kept: Option<Kept>,
         orders: watch::Receiver<Orders>,
     ) -> AbortHandle {
         let ClaimedJob { job, attempt } = &claimed;
         context.owner = self.owner_of(&job.spec.action, &action);
+        if action.traits.is_shared() && action.reuse == 0 {
+            // After a crash, a hundred short jobs need not start a hundred processes.
+            Arc::make_mut(&mut action).reuse = ALONE_REUSE;
+        }
         // That process would not reach the results that this job may read.
         let kept =
             kept.filter(|it| it.previous().is_some_and(|it| it.context.owner == context.owner));
@@ -284,8 +340,9 @@ impl Agent {
             context.secrets.scope = self.declared.scopes().of(&claimed.job.spec.action);
             context.code = self.declared.applications.code_of(&claimed.job.spec.action);
         }
-        let notification =
-            is_notification.then(|| notify::parse_notification(&claimed.job)).flatten();
+        let notification = (kind == Kind::Notification)
+            .then(|| notify::parse_notification(&claimed.job))
+            .flatten();
         if let Some(runner) = context.runner.clone() {
             let (limits, names) = (action.output, secret_names(&action));
             self.runs.spawn(simulated::command(context, claimed, limits, names, runner, orders))

@@ -15,6 +15,8 @@ const TRAITS: ActionTraits = ActionTraits {
     disconnect_timeout: None,
     backoff: Backoff::DEFAULT,
     has_children: false,
+    concurrency: 0,
+    process_key: 0,
 };
 
 /// The parameters of `webhook`: the name, whether it is required, and the description.

@@ -6,7 +6,7 @@
 //! covers the orders `Renew`, `Terminate`, `Kill` and `Release`, all reports (`stint_guardian::wire`), and the run
 //! records.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -63,6 +63,7 @@ pub(crate) enum Work {
     Sleep { end: Option<Time> },
     Process { guarded: Guarded, warm: Option<Warm>, background: Background },
     Container { guarded: Guarded, container: Container },
+    Shared(Box<Shared>),
 }
 
 /// How a run treats the processes that outlive its first one.
@@ -288,10 +289,67 @@ pub(crate) struct Attached {
     pub(crate) is_stderr: bool,
 }
 
+/// A process that runs several jobs at once.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Shared {
+    pub(crate) name: String,
+    pub(crate) team: Option<String>,
+    pub(crate) guardian: Guardian,
+    pub(crate) socket: FileIndex,
+    pub(crate) unsent: Vec<u8>,
+    pub(crate) received: Vec<u8>,
+    /// The output of the process itself, with its secrets.
+    pub(crate) log: Output,
+    pub(crate) merges_stderr: bool,
+    pub(crate) inputs: Vec<PathBuf>,
+    pub(crate) rows: Vec<Row>,
+}
+
+/// A running job of a shared process.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Row {
+    pub(crate) id: RunId,
+    pub(crate) stop: Stop,
+    pub(crate) kill_at: Option<Time>,
+    pub(crate) may_repeat: bool,
+    pub(crate) token: Option<RowToken>,
+    pub(crate) result: ResultFile,
+    pub(crate) output: FedOutput,
+}
+
+/// The token of such a job. The cluster knows it only once it is used.
+#[derive(Clone, Serialize, Deserialize, derive_more::Debug)]
+#[debug("RowToken")]
+pub(crate) struct RowToken {
+    pub(crate) text: String,
+    pub(crate) submits: BTreeSet<String>,
+    pub(crate) is_used: bool,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct FedOutput {
+    pub(crate) streams: [(HeldBytes, Splitter); 2],
+    pub(crate) allowance: Allowance,
+    pub(crate) next: u64,
+}
+
+impl ParkedRun {
+    /// Returns the leases of its jobs.
+    pub(crate) fn leases(&self) -> Vec<LeaseId> {
+        match &self.work {
+            Work::Shared(shared) => shared.rows.iter().map(|row| LeaseId(row.id.lease)).collect(),
+            Work::Sleep { .. } | Work::Process { .. } | Work::Container { .. } => {
+                vec![LeaseId(self.id.lease)]
+            }
+        }
+    }
+}
+
 impl Work {
     pub(crate) fn guardian(&self) -> Option<&Guardian> {
         match self {
             Self::Sleep { .. } => None,
+            Self::Shared(shared) => Some(&shared.guardian),
             Self::Process { guarded, .. } | Self::Container { guarded, .. } => {
                 Some(&guarded.guardian)
             }

@@ -5,6 +5,7 @@ use std::os::fd::OwnedFd;
 
 use tokio::io::unix::AsyncFd;
 use tokio::runtime::{Handle, RuntimeFlavor};
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 /// Sleeps until `instant`, or forever for `None`.
@@ -42,4 +43,16 @@ pub(crate) fn in_place<T>(work: impl FnOnce() -> T) -> T {
 )]
 pub(crate) fn watched(file: OwnedFd) -> io::Result<AsyncFd<OwnedFd>> {
     AsyncFd::with_interest(file, tokio::io::Interest::READABLE)
+}
+
+/// Returns the result of the next task that was not aborted. Waits forever if there is none.
+pub(crate) async fn next<T: 'static>(tasks: &mut JoinSet<T>) -> T {
+    loop {
+        match tasks.join_next().await {
+            Some(Ok(result)) => return result,
+            Some(Err(error)) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+            Some(Err(_)) => {}
+            None => std::future::pending::<()>().await,
+        }
+    }
 }

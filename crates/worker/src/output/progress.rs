@@ -48,6 +48,14 @@ impl ProgressPacer {
         let turn = last.map_or(now, |last| now.max(last + PROGRESS_WORKER_INTERVAL));
         *last.insert(turn)
     }
+
+    /// Takes the turn for a report if that is now, and returns whether it has.
+    pub(crate) fn try_turn(&self) -> bool {
+        let (now, mut last) = (Instant::now(), self.last_turn.lock());
+        let is_free = last.is_none_or(|last| last + PROGRESS_WORKER_INTERVAL <= now);
+        *last = if is_free { Some(now) } else { *last };
+        is_free
+    }
 }
 
 /// Sends the reports of one run, one at a time.
@@ -118,7 +126,7 @@ pub(crate) async fn report_background(sink: OutputSink, code: i32) -> Infallible
 
 /// Proposes a report once, and returns whether it was stored. A failure is harmless, including when the replicas are
 /// too old for the command.
-async fn propose(sink: OutputSink, progress: Progress) -> bool {
+pub(crate) async fn propose(sink: OutputSink, progress: Progress) -> bool {
     let (job, lease) = (sink.run_id.job, sink.run_id.lease);
     let command =
         Command::ReportProgress { worker: sink.worker, epoch: sink.epoch, job, lease, progress };

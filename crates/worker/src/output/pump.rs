@@ -248,10 +248,13 @@ pub(crate) async fn append_lines(
     mut lines: Vec<Line>,
 ) -> Result<Option<u64>, LeaseLost> {
     let (mut full_since, mut is_tail) = (None, false);
+    // The log can skip lines that it already has only if they are not compressed.
+    let mut compressed = Some(sink.cluster.compress(&lines));
     loop {
-        match append(sink.clone(), first, lines.clone().into()).await {
+        let batch = compressed.take().unwrap_or_else(|| lines.clone().into());
+        match append(sink.clone(), first, batch).await {
             Appended::LineCount(count) => return Ok(Some(count)),
-            Appended::Expected(expected) => first = expected,
+            Appended::Expected(expected) => first = first.min(expected),
             Appended::Unknown => {}
             Appended::LeaseLost => return Err(LeaseLost),
             Appended::DiskFull if !is_tail => {

@@ -68,7 +68,7 @@ impl Splitter {
     }
 
     /// Returns the last line, if it had no line feed.
-    pub(super) fn finish(mut self) -> Vec<Line> {
+    pub(super) fn finish(&mut self) -> Vec<Line> {
         let mut lines = Vec::new();
         if !self.rest.is_empty() {
             self.complete(&mut lines);

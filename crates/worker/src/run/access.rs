@@ -11,12 +11,14 @@ use std::path::Path;
 
 use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
-use stint_core::{Attempt, Command, JobId, RUN_TOKEN_PREFIX, TokenHash};
+use stint_core::{Attempt, Command, Epoch, JobId, RUN_TOKEN_PREFIX, Signature, TokenHash};
+use stint_declare::Action;
 use stint_pause::RetryPause;
 use stint_worker_api::{Cluster, Error};
 use tokio::sync::SemaphorePermit;
 use tokio::time::{sleep, timeout};
 
+use crate::host::proc::RunId;
 use crate::limits::{BACKOFF_MAX, BACKOFF_MIN, TOKEN_DELAY};
 
 /// The number of random bytes in a token, enough to make it unguessable.
@@ -38,30 +40,44 @@ pub(crate) struct Token {
     registration: Command,
 }
 
+/// Returns the actions that the token of an attempt may submit, or `None` if it gets no token.
+pub(crate) fn submits_of(action: &Action, attempt: &Attempt) -> Option<BTreeSet<String>> {
+    let mut submits = action.submits.clone();
+    submits.extend(action.submits_application().then(|| Signature::OWN_APPLICATION.to_owned()));
+    (attempt.traits.has_children || !submits.is_empty()).then_some(submits)
+}
+
+/// Generates the text of a token.
+pub(crate) fn generate(job: JobId) -> Result<String, String> {
+    let secret =
+        next_secret().map_err(|error| format!("cannot generate the run token: {error}"))?;
+    Ok([RUN_TOKEN_PREFIX, &hex::encode([job.to_bytes(), secret].as_flattened())].concat())
+}
+
+/// Returns the variables with which a process finds the cluster. `ca` is set if connections use TLS.
+pub(crate) fn variables(cluster: &Cluster, ca: Option<&Path>) -> Vec<(String, String)> {
+    let mut variables = vec![("STINT_ADDRESS".to_owned(), cluster.addresses().join(","))];
+    variables.extend(ca.map(|file| (CA_VARIABLE.to_owned(), file.display().to_string())));
+    variables
+}
+
 impl Token {
-    pub(crate) fn new(
+    pub(crate) fn of(
         cluster: &Cluster,
-        job: JobId,
-        attempt: &Attempt,
+        epoch: Epoch,
+        RunId { job, lease }: RunId,
+        text: String,
         submits: BTreeSet<String>,
-    ) -> Result<Self, String> {
-        let secret =
-            next_secret().map_err(|error| format!("cannot generate the run token: {error}"))?;
-        let text =
-            format!("{RUN_TOKEN_PREFIX}{}{}", hex::encode(job.to_bytes()), hex::encode(secret));
-        let Attempt { worker, epoch, lease, .. } = *attempt;
-        let hash = TokenHash(Sha256::digest(&text).into());
+    ) -> Self {
+        let (worker, hash) = (cluster.me(), TokenHash(Sha256::digest(&text).into()));
         let registration = Command::GiveToken { worker, epoch, job, lease, hash, submits };
-        Ok(Self { cluster: Cluster::clone(cluster), text, registration })
+        Self { cluster: Cluster::clone(cluster), text, registration }
     }
 
-    /// Returns the variables that pass the credentials to a process. `ca` is set if connections use TLS.
+    /// Returns the variables that pass the credentials to a process.
     pub(crate) fn variables(&self, ca: Option<&Path>) -> Vec<(String, String)> {
-        let mut variables = vec![
-            ("STINT_ADDRESS".to_owned(), self.cluster.addresses().join(",")),
-            (TOKEN_VARIABLE.to_owned(), self.text.clone()),
-        ];
-        variables.extend(ca.map(|file| (CA_VARIABLE.to_owned(), file.display().to_string())));
+        let mut variables = variables(&self.cluster, ca);
+        variables.push((TOKEN_VARIABLE.to_owned(), self.text.clone()));
         variables
     }
 

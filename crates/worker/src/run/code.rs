@@ -39,6 +39,8 @@ pub(crate) struct Code {
     files: Mutex<Arc<Stamps>>,
     turn: Semaphore,
     changed: Arc<Notify>,
+    /// The number of loads that have been replaced.
+    version: AtomicU64,
 }
 
 /// The outcome of one load.
@@ -62,6 +64,7 @@ impl Code {
             files: Mutex::default(),
             turn,
             changed,
+            version: AtomicU64::new(0),
         }
     }
 
@@ -87,15 +90,22 @@ impl Code {
         action: &Action,
     ) -> Result<u64, String> {
         let loaded = self.load(context).await;
-        let signature = loaded.signature(&job.spec.action, action)?;
-        let takes_large = loaded.description.as_ref().is_ok_and(|it| it.large_values);
-        if !takes_large && super::input::needs_file(job, action) {
-            return Err("its code does not take large values; update its stint package".to_owned());
-        }
-        match signature.as_ref().and_then(|it| it.misfit(job)) {
-            Some(misfit) => Err(format!("its code {misfit}")),
-            None => Ok(loaded.number),
-        }
+        loaded.admit(job, action).map(|()| loaded.number)
+    }
+
+    /// Returns whether the code can run the job, or has not been loaded yet.
+    pub(crate) fn may_admit(&self, job: &Job, action: &Action) -> bool {
+        self.current().is_none_or(|loaded| loaded.admit(job, action).is_ok())
+    }
+
+    /// Waits for the code, and returns why it cannot be loaded. Cancel safe.
+    pub(crate) async fn ensure_loaded(&self, context: &Context) -> Result<(), String> {
+        self.load(context).await.description.as_ref().map(drop).map_err(String::clone)
+    }
+
+    /// Returns a number that changes when a process with the code must get no more jobs.
+    pub(crate) fn version(&self) -> u64 {
+        self.version.load(Ordering::Acquire)
     }
 
     /// Keeps the description current. Never returns.
@@ -130,7 +140,10 @@ impl Code {
         // A worker without the application would otherwise repeat its offer after each retry.
         let error = loaded.as_ref().and_then(|it| it.description.as_ref().err());
         let is_repeated = error.is_some_and(|error| self.has_failed_with(error));
-        *self.loaded.lock() = loaded;
+        let mut current = self.loaded.lock();
+        self.version.fetch_add(current.is_some().into(), Ordering::Release);
+        *current = loaded;
+        drop(current);
         if !is_repeated {
             self.changed.notify_one();
         }
@@ -184,6 +197,18 @@ impl Code {
 }
 
 impl Loaded {
+    fn admit(&self, job: &Job, action: &Action) -> Result<(), String> {
+        let signature = self.signature(&job.spec.action, action)?;
+        let takes_large = self.description.as_ref().is_ok_and(|it| it.large_values);
+        if !takes_large && super::input::needs_file(job, action) {
+            return Err("its code does not take large values; update its stint package".to_owned());
+        }
+        match signature.as_ref().and_then(|it| it.misfit(job)) {
+            Some(misfit) => Err(format!("its code {misfit}")),
+            None => Ok(()),
+        }
+    }
+
     fn signature(&self, name: &str, action: &Action) -> Result<Option<Signature>, String> {
         let deployed = action.application.deployed();
         let description = self.description.as_ref();

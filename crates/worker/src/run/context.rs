@@ -231,13 +231,9 @@ impl Context {
         supply
     }
 
-    /// Retires idle guardians, and warm and preloaded processes. Busy ones are not reused after their job.
-    pub(crate) fn clear_pools(&self) {
-        self.clear_pools_of(|_| true);
-    }
-
-    /// Retires the processes of the selected teams. The empty name is the cluster.
-    pub(crate) fn clear_pools_of(&self, is_selected: impl Fn(&str) -> bool) {
+    /// Retires the idle guardians and the warm and preloaded processes of the selected teams. Busy ones are not reused
+    /// after their job. The empty name is the cluster.
+    pub(crate) fn clear_pools(&self, is_selected: impl Fn(&str) -> bool) {
         self.spare.clear(&is_selected);
         self.warm.clear(&is_selected);
         self.preloaded.clear(&is_selected);

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use stint_core::{Attempt, Job, Mismatch, Parameters, variable_name};
 use stint_declare::{Action, Confinement};
@@ -15,7 +16,7 @@ use crate::host::path::{find, not_found};
 use crate::limits::PATH_DEFAULT;
 
 /// The version of the protocol between a worker and a client library. From 2, a result can have an encoding.
-const PROTOCOL: &str = "2";
+pub(crate) const PROTOCOL: &str = "2";
 
 /// Looks up a secret by name.
 pub(crate) type Secret<'a> = &'a dyn Fn(&str) -> Result<String, String>;
@@ -78,33 +79,18 @@ impl Invocation {
     ) -> Result<Self, String> {
         let none = Parameters::new();
         let parameters = job.spec.parameters.as_ref().unwrap_or(&none);
-        let time = job.scheduled_time();
-        let mut run_variables = vec![
-            ("STINT_JOB_ID", job.id.to_string()),
-            ("STINT_LEASE", run.lease.to_string()),
-            ("STINT_ATTEMPT", job.attempt_in_chain(run).to_string()),
-            ("STINT_RETRIES_LEFT", job.retries_left.to_string()),
-            ("STINT_WORKER_ID", run.worker.to_string()),
-            ("STINT_ACTION", job.spec.action.to_string()),
-            ("STINT_SCHEDULED_AT", time.time()),
-            ("STINT_SCHEDULED_DATE", time.date()),
-            ("STINT_PROTOCOL", PROTOCOL.to_owned()),
-        ];
-        run_variables.extend(time.previous_time().map(|at| ("STINT_PREVIOUS_SCHEDULED_AT", at)));
+        let mut run_variables = job_variables(job, run);
+        run_variables.push(("STINT_WORKER_ID", run.worker.to_string()));
+        run_variables.push(("STINT_PROTOCOL", PROTOCOL.to_owned()));
         run_variables.extend(test_cluster());
-        if let Some(trace) = &job.extra().trace {
-            let all = [
-                ("STINT_TRACEPARENT", "TRACEPARENT", &trace.parent),
-                ("STINT_TRACESTATE", "TRACESTATE", &trace.state),
-            ];
-            for (own, standard, value) in all.into_iter().filter(|(.., value)| !value.is_empty()) {
-                run_variables.push((own, value.clone()));
-                // Only the `STINT_` variables change between the jobs of a warm or preloaded process.
-                if action.reuse == 0
-                    && !action.preloads
-                    && !action.environment.contains_key(standard)
-                {
-                    run_variables.push((standard, value.clone()));
+        // Only the `STINT_` variables change between the jobs of a warm or preloaded process.
+        if let Some(trace) = &job.extra().trace
+            && action.reuse == 0
+            && !action.preloads
+        {
+            for (name, value) in [("TRACEPARENT", &trace.parent), ("TRACESTATE", &trace.state)] {
+                if !value.is_empty() && !action.environment.contains_key(name) {
+                    run_variables.push((name, value.clone()));
                 }
             }
         }
@@ -165,6 +151,42 @@ impl Invocation {
     }
 }
 
+/// Returns the variables that describe an attempt of a job, without its parameters.
+pub(crate) fn job_variables(job: &Job, run: &Attempt) -> Vec<(&'static str, String)> {
+    let time = job.scheduled_time();
+    let mut all = vec![
+        ("STINT_JOB_ID", job.id.to_string()),
+        ("STINT_LEASE", run.lease.to_string()),
+        ("STINT_ATTEMPT", job.attempt_in_chain(run).to_string()),
+        ("STINT_RETRIES_LEFT", job.retries_left.to_string()),
+        ("STINT_ACTION", job.spec.action.to_string()),
+        ("STINT_SCHEDULED_AT", time.time()),
+        ("STINT_SCHEDULED_DATE", time.date()),
+    ];
+    all.extend(time.previous_time().map(|at| ("STINT_PREVIOUS_SCHEDULED_AT", at)));
+    if let Some(trace) = &job.extra().trace {
+        let both = [("STINT_TRACEPARENT", &trace.parent), ("STINT_TRACESTATE", &trace.state)];
+        let set = both.into_iter().filter(|(_, value)| !value.is_empty());
+        all.extend(set.map(|(name, value)| (name, value.clone())));
+    }
+    if let Some(step) = job.step() {
+        all.extend([
+            ("STINT_RUN_ID", step.run.to_string()),
+            ("STINT_FIRST_RUN_ID", step.context.first_run.unwrap_or(step.run).to_string()),
+            ("STINT_FAILED_STEPS", step.context.failed_steps.as_deref().unwrap_or("[]").to_owned()),
+            ("STINT_STEP", step.name.clone()),
+        ]);
+        all.extend(step.item.map(|index| ("STINT_ITEM_INDEX", index.to_string())));
+    }
+    // The worker's own timer starts a moment earlier or later, with the image pull or the process.
+    if let Some(deadline) = super::deadline(job)
+        && let Ok(now) = SystemTime::now().duration_since(UNIX_EPOCH)
+    {
+        all.push(("STINT_DEADLINE_MS", now.saturating_add(deadline).as_millis().to_string()));
+    }
+    all
+}
+
 /// Returns the variable that keeps the jobs of a test cluster away from the developer's login and the default addresses.
 pub(super) fn test_cluster() -> Option<(&'static str, String)> {
     std::env::var("STINT_TEST_CLUSTER").ok().map(|own| ("STINT_ADDRESS", own))
@@ -181,14 +203,20 @@ pub(super) fn validate(action: &Action, parameters: &Parameters) -> Result<(), S
     stint_declare::validate_parameters(declared, parameters)
 }
 
+/// Returns whether a job's parameters follow the rules of its action, and each has a variable of its own.
+pub(crate) fn is_valid(action: &Action, job: &Job) -> bool {
+    let none = Parameters::new();
+    let parameters = job.spec.parameters.as_ref().unwrap_or(&none);
+    validate(action, parameters).is_ok() && stint_core::check_large_environment(parameters).is_ok()
+}
+
 /// Returns the variables of the parameters and their encodings.
-pub(super) fn parameter_variables(
-    parameters: &Parameters,
-) -> impl Iterator<Item = (String, String)> {
-    let values = parameters.iter().map(|(name, value)| (variable_name(name), value.to_owned()));
-    values.chain(parameters.encodings().map(|(name, text)| {
-        (variable_name(name).replacen("PARAM", "ENCODING", 1), text.to_owned())
-    }))
+pub(crate) fn parameter_variables(parameters: &Parameters) -> impl Iterator<Item = (String, &str)> {
+    let values = parameters.iter().map(|(name, value)| (variable_name(name), value));
+    let encodings = parameters.encodings();
+    values.chain(
+        encodings.map(|(name, it)| (variable_name(name).replacen("PARAM", "ENCODING", 1), it)),
+    )
 }
 
 /// Builds the environment. A client can set only the variables of parameters, and the trace context.
@@ -209,7 +237,7 @@ fn environment(
     stint_core::check_environment(parameters).map_err(|Mismatch { parameter, problem }| {
         format!("the parameter {parameter:?} {problem}")
     })?;
-    variables.extend(parameter_variables(parameters));
+    variables.extend(parameter_variables(parameters).map(|(name, it)| (name, it.to_owned())));
     Ok(variables)
 }
 

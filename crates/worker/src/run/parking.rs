@@ -60,6 +60,14 @@ impl Parking {
 }
 
 impl ParkPermit {
+    /// Waits until the agent has abandoned its request. Waits forever without a permit. Cancel safe.
+    pub(crate) async fn withdrawn(permit: Option<&Self>) {
+        match permit {
+            Some(permit) => permit.0.closed().await,
+            None => std::future::pending().await,
+        }
+    }
+
     /// Saves a run and waits. Returns true if the run was handed over: the caller must then end without killing or
     /// removing anything.
     pub(crate) async fn park(

@@ -15,11 +15,12 @@ use std::sync::Arc;
 use rustix::fs::{Mode, OFlags};
 use sha2::{Digest as _, Sha256};
 use stint_core::limits::{ENCODING_BYTES_MAX, RESULT_BYTES_MAX, RESULT_LOCATION_BYTES_MAX};
-use stint_core::{JobResult, LeaseId, TeamReserve, is_encoding};
+use stint_core::{Job, JobResult, LeaseId, TeamReserve, is_encoding};
+use stint_declare::Action;
 use stint_guardian::Account;
 
-use super::RunInputs;
 use super::disk_share::{DiskShares, Space};
+use super::{Context, RunInputs};
 use crate::config::private::RESULTS;
 use crate::handover::format::{self, PrivateResult};
 use crate::host::files::entries;
@@ -114,8 +115,12 @@ impl ResultFile {
     }
 
     fn local(dir: &Path, lease: LeaseId) -> Self {
+        Self::at(local_path(dir, lease))
+    }
+
+    fn at(path: PathBuf) -> Self {
         Self {
-            path: local_path(dir, lease),
+            path,
             other_user: None,
             kept_in: PathBuf::new(),
             inline_bytes_max: RESULT_BYTES_MAX,
@@ -127,20 +132,50 @@ impl ResultFile {
         }
     }
 
+    /// Prepares for a result that arrives in a message.
+    pub(crate) fn in_memory() -> Self {
+        let mut file = Self::at(PathBuf::new());
+        file.inline = Some(String::new());
+        file
+    }
+
+    /// Takes the result from a message, unless it is too large for the job's record or is not text.
+    pub(crate) fn keep_inline(&mut self, result: &[u8]) -> bool {
+        let text = str::from_utf8(result).ok().filter(|it| it.len() <= self.inline_bytes_max);
+        text.map(|text| self.inline = Some(text.to_owned())).is_some()
+    }
+
+    /// Writes any other result from a message to a file in `dir`, which is private to the worker.
+    pub(crate) fn write(&mut self, dir: &Path, lease: LeaseId, result: &[u8]) -> io::Result<()> {
+        (self.path, self.inline) = (local_path(dir, lease), None);
+        let written = create(&self.path).and_then(|mut file| file.write_all(result));
+        written.inspect_err(|_| drop(fs::remove_file(&self.path)))
+    }
+
     /// Uses the rules for the result of `run`, which depend on its action and on the steps that read it.
-    pub(crate) fn with_rules_of(mut self, run: &RunInputs) -> Self {
-        let (job, confinement) = (&run.job, &run.action.confinement);
+    pub(crate) fn with_rules_of(self, run: &RunInputs) -> Self {
+        let user = self.other_user.as_ref().map(|(uid, _)| *uid);
+        self.with_rules(&run.context, &run.job, &run.action, &run.context.parent_results, user)
+    }
+
+    /// Like [`Self::with_rules_of`]. `user` is the job's, unless that is the worker's own.
+    pub(crate) fn with_rules(
+        mut self,
+        context: &Context,
+        job: &Job,
+        action: &Action,
+        parent_results: &Path,
+        user: Option<u32>,
+    ) -> Self {
+        let confinement = &action.confinement;
         let excludes_others = confinement.umask.is_some_and(|umask| umask & Mode::ROTH.bits() != 0);
-        self.private = (run.team().is_some() || excludes_others).then(|| {
+        self.private = (context.secrets.scope.team.is_some() || excludes_others).then(|| {
             let in_container = || confinement.user.as_ref()?.parse().ok();
-            PrivateResult {
-                owner: self.other_user.as_ref().map(|(uid, _)| *uid).or_else(in_container),
-            }
+            PrivateResult { owner: user.or_else(in_container) }
         });
-        self.kept_in =
-            Path::new(RESULTS).join(&run.context.parent_results).join(&run.context.owner.results);
-        self.no_retry_exit_codes = run.action.no_retry_exit_codes.iter().copied().collect();
-        self.inline_bytes_max = job.result_bytes_max(run.action.application.values.is_large);
+        self.kept_in = Path::new(RESULTS).join(parent_results).join(&context.owner.results);
+        self.no_retry_exit_codes = action.no_retry_exit_codes.iter().copied().collect();
+        self.inline_bytes_max = job.result_bytes_max(action.application.values.is_large);
         self.is_read = job.step().is_some_and(|step| step.context.is_read);
         self
     }
@@ -269,8 +304,8 @@ impl ResultFile {
 
     /// Returns the start of the first line, even if the whole result cannot be kept.
     pub(super) fn first_line(&self) -> Option<String> {
-        if self.inline.is_some() {
-            return self.inline.clone();
+        if let Some(text) = &self.inline {
+            return text.lines().next().map(str::to_owned);
         }
         let (file, _) = self.open().ok()?;
         BufReader::new(file.take(DIRECTIVE_BYTES_MAX)).lines().next()?.ok()

@@ -74,7 +74,7 @@ impl Running {
 }
 
 impl Guardian {
-    pub(super) fn save(&self, files: &mut Files) -> io::Result<format::Guardian> {
+    pub(crate) fn save(&self, files: &mut Files) -> io::Result<format::Guardian> {
         Ok(format::Guardian {
             pid: self.process.guardian().as_raw_nonzero().get(),
             socket: files.add(self.process.socket())?,

@@ -42,6 +42,10 @@ impl Stop {
         Self { deadline, kill_after: stop_timeout, ending: None }
     }
 
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        self.deadline
+    }
+
     /// Requests a stop. The first reason wins.
     pub(crate) fn request(&mut self, now: Instant, reason: Reason) {
         self.observe_deadline(now);

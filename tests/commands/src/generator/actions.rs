@@ -93,6 +93,7 @@ impl Generator<'_> {
             backoff: backoff.unwrap_or_default(),
             has_children: self.one_in(2),
             disconnect_timeout: self.uses(Feature::Disconnects, 3).then(timeout),
+            ..ActionTraits::default()
         }
     }
 

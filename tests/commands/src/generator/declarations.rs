@@ -73,7 +73,17 @@ impl Generator<'_> {
                 self.one_of(&[(None, None), (None, Some(1)), (None, Some(2)), (Some(2), Some(3))]);
             offer.values = stint_core::ValueRules { is_large: self.one_in(2), version, reads_from };
         }
+        if self.may_share() && self.one_in(2) {
+            offer.traits.concurrency = self.positive(3, limits::CONCURRENCY_MAX).get();
+            offer.traits.process_key = self.one_of(&[0, 1]);
+        }
         DeclaredChange::PutAction { name, definition, offer }
+    }
+
+    /// Returns whether jobs may share a process. The naive model describes that no more than it does series.
+    pub(super) fn may_share(&self) -> bool {
+        self.has(Feature::Prefetch)
+            && self.state().level().supports(stint_core::Feature::SharedProcesses)
     }
 
     pub(super) fn calendar_name(&self) -> String {

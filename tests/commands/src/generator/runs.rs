@@ -124,6 +124,9 @@ impl Generator<'_> {
         if self.uses(Feature::Prefetch, 6) {
             return of(ExitCause::Unstarted, 0);
         }
+        if self.may_share() && self.one_in(8) {
+            return of(ExitCause::Interrupted, 0);
+        }
         if self.uses(Feature::RetryControl, 4) {
             return match self.below(6) {
                 0 => of(ExitCause::NoRetry, 1),

@@ -300,7 +300,10 @@ fn watch_retries(outcome: &Outcome, after: &State) -> Checked {
         let is_sender = job.spec.action.starts_with(SENDER_PREFIX);
         let is_lost = matches!(
             job.extra().attempts.last().and_then(|run| run.end.as_ref()),
-            Some((_, AttemptEnd::WorkerDead | AttemptEnd::WorkerShutdown))
+            Some((
+                _,
+                AttemptEnd::WorkerDead | AttemptEnd::WorkerShutdown | AttemptEnd::Interrupted
+            ))
         );
         let is_team_full =
             after.full_teams().any(|it| after.team_of_action(&job.spec.action) == Some(it));

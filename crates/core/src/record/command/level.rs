@@ -1,8 +1,8 @@
 //! The commands that need a feature level above the floor.
 
 use crate::record::{
-    ActionOffer, BackfillChange, Bulk, Command, DeclaredChange, Feature, MembersChange, NewJob,
-    ValueRules,
+    ActionOffer, BackfillChange, Bulk, Command, DeclaredChange, ExitCause, Feature, MembersChange,
+    NewJob, ValueRules,
 };
 
 impl Command {
@@ -25,7 +25,12 @@ impl Command {
         {
             return from.or(to).map(|_| Feature::PeriodOutcomes);
         }
-        self.has_value_rules().then_some(Feature::LargeValues)
+        let is_interruption = matches!(self, Self::Finish { runs, .. }
+            if runs.iter().any(|run| run.exit.cause == ExitCause::Interrupted));
+        if is_interruption || self.has_offer(|it| it.traits.is_shared()) {
+            return Some(Feature::SharedProcesses);
+        }
+        self.has_offer(has_value_rules).then_some(Feature::LargeValues)
     }
 
     fn new_jobs(&self) -> &[NewJob] {
@@ -42,21 +47,23 @@ impl Command {
         }
     }
 
-    fn has_value_rules(&self) -> bool {
-        let has_rules = |offer: &ActionOffer| {
-            let mut steps = offer.workflow.iter().flat_map(|it| it.steps());
-            offer.values != ValueRules::default() || steps.any(|it| !it.encodings.is_empty())
-        };
+    /// Checks whether it declares or offers an action that matches.
+    fn has_offer(&self, matches: fn(&ActionOffer) -> bool) -> bool {
         if let Self::Declare(new) = self {
             new.changes
                 .iter()
-                .any(|it| matches!(it, DeclaredChange::PutAction { offer, .. } if has_rules(offer)))
+                .any(|it| matches!(it, DeclaredChange::PutAction { offer, .. } if matches(offer)))
         } else if let Self::Register(new) = self {
-            new.actions.values().any(has_rules)
+            new.actions.values().any(matches)
         } else {
-            matches!(self, Self::Offer(new) if new.actions.values().any(has_rules))
+            matches!(self, Self::Offer(new) if new.actions.values().any(matches))
         }
     }
+}
+
+fn has_value_rules(offer: &ActionOffer) -> bool {
+    let mut steps = offer.workflow.iter().flat_map(|it| it.steps());
+    offer.values != ValueRules::default() || steps.any(|it| !it.encodings.is_empty())
 }
 
 fn needs_lasting_work(job: &NewJob) -> bool {

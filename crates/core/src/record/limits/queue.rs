@@ -34,3 +34,9 @@ pub const RESERVATION_FIRM_AFTER: Span = Span::from_ms(600_000);
 
 /// The jobs that are not exempt after which the claim of a busy worker stops searching among jobs like them.
 pub const UNEXEMPT_PER_CLAIM_MAX: usize = 64;
+
+/// The most jobs in one shared process, and in all of a worker's together. One entry requeues them if the worker dies.
+pub const CONCURRENCY_MAX: u32 = 4_096;
+
+/// The subqueues of other actions after which a claim stops searching for more jobs for its shared processes.
+pub const SKIPPED_PER_FILL_MAX: usize = 64;

@@ -13,6 +13,7 @@ use crate::record::{
     After, CapacityMap, ClaimScope, Feature, Job, JobId, Loan, Parent, RunWait, Span, Timestamp,
     Worker, limits,
 };
+use crate::state::concurrency::ProcessId;
 use crate::state::limiters::Passed;
 use crate::state::run_slots::Selected;
 use crate::state::shares::ClaimShares;
@@ -258,6 +259,11 @@ impl State {
         job: &Job,
         lenders: &[Lender<'_>],
     ) -> bool {
+        let process = self.shared_process_for(worker, job);
+        if let Some(full) = process.filter(|it| it.free == 0) {
+            let is_in_it = |it: &Job| ProcessId::of(it) == Some(full.id);
+            return lenders.iter().any(|lender| lender.spares(is_in_it));
+        }
         let is_lent = lenders.iter().any(|lender| lender.spares(|it| runs_on(it, worker)));
         match scope {
             ClaimScope::Any { max: 0, .. } => {

@@ -11,6 +11,7 @@ use super::reserving::Taken;
 use crate::record::{
     CapacityMap, ClaimScope, Exemption, Job, JobId, Reservation, Worker, WorkerId, limits,
 };
+use crate::state::concurrency::{ProcessId, SharedProcess};
 use crate::state::run_slots::Selected;
 use crate::state::shares::ClaimShares;
 use crate::state::{Shape, State};
@@ -37,6 +38,10 @@ struct Search<'a> {
     exempt: Option<ExemptSlots<'a>>,
     /// The free slots of the keys of actions with several subqueues.
     rooms: BTreeMap<(&'a str, u64), usize>,
+    /// The jobs that it has selected for each shared process.
+    shared: BTreeMap<ProcessId, usize>,
+    /// Whether it only fills the shared processes that already have a job.
+    is_filling: bool,
     skipped: usize,
     unexempt: usize,
     picked: Picked,
@@ -63,21 +68,17 @@ impl State {
             }
         };
         let heads = Heads::new(self, worker, by, scope.max() == 0);
-        let search = Search {
-            state: self,
-            worker,
-            by,
-            may_reserve,
-            heads,
-            taken: Taken::on(Some(worker)),
-            shares: ClaimShares::default(),
-            exempt,
-            rooms: BTreeMap::new(),
-            skipped: 0,
-            unexempt: 0,
-            picked: Picked::default(),
-        };
-        search.run(max)
+        Search { may_reserve, exempt, ..Search::new(self, worker, by, heads) }.run(max)
+    }
+
+    /// Selects up to `max` jobs for the shared processes in which the worker already runs one. They need no slot.
+    pub(crate) fn pick_shared(&self, worker: &Worker, max: usize) -> Vec<JobId> {
+        if worker.draining.is_some() || self.shared_runs.on(worker.id) == 0 {
+            return Vec::new();
+        }
+        let heads = Heads::new(self, worker, SortBy::Priority, false);
+        let search = Search::new(self, worker, SortBy::Priority, heads);
+        Search { is_filling: true, ..search }.run(max).jobs
     }
 
     /// Checks whether a claim by this worker would get a job now. This is cheaper than a log entry.
@@ -153,21 +154,59 @@ impl State {
 }
 
 impl<'a> Search<'a> {
+    fn new(state: &'a State, worker: &'a Worker, by: SortBy, heads: Heads<'a>) -> Self {
+        Self {
+            state,
+            worker,
+            by,
+            may_reserve: false,
+            heads,
+            taken: Taken::on(Some(worker)),
+            shares: ClaimShares::default(),
+            exempt: None,
+            rooms: BTreeMap::new(),
+            shared: BTreeMap::new(),
+            is_filling: false,
+            skipped: 0,
+            unexempt: 0,
+            picked: Picked::default(),
+        }
+    }
+
     fn run(mut self, max: usize) -> Picked {
         while self.picked.jobs.len() < max
             && !self.picked.is_partial
             && let Some(head) = self.heads.pop()
         {
             // Otherwise drop the whole subqueue: usage only grows during a claim, so its other jobs cannot fit either.
-            if self.consider(&head) {
+            let process = self.shared_process_for(&head);
+            if !self.has_place_in(process) {
+                self.skipped += usize::from(self.is_filling);
+                if self.is_filling && self.skipped > limits::SKIPPED_PER_FILL_MAX {
+                    break;
+                }
+            } else if self.consider(&head, process.map(|it| it.id)) {
                 self.heads.advance(head);
             }
         }
         self.picked
     }
 
+    fn shared_process_for(&self, head: &Head<'a>) -> Option<SharedProcess> {
+        // Most actions have none, and their jobs need not be looked up.
+        self.state.shared_process(self.worker, head.action)?;
+        self.state.shared_process_for(self.worker, self.state.jobs.get(&head.job.id)?)
+    }
+
+    /// Checks whether this search can give a job to a shared process, or with `None` to one of its own.
+    fn has_place_in(&self, process: Option<SharedProcess>) -> bool {
+        let Some(process) = process else { return !self.is_filling };
+        let selected = self.shared.get(&process.id).copied().unwrap_or(0);
+        selected < process.free && (process.running > 0 || !self.is_filling)
+    }
+
     /// Selects a job if it can start, and returns whether to go on in its subqueue.
-    fn consider(&mut self, head: &Head<'a>) -> bool {
+    fn consider(&mut self, head: &Head<'a>, process: Option<ProcessId>) -> bool {
         let (state, worker) = (self.state, self.worker);
         let (action, need, id) = (head.action, &head.shape.need, head.job.id);
         let (limiters, all) = (state.limiters.of(action), self.picked.jobs.len());
@@ -176,11 +215,9 @@ impl<'a> Search<'a> {
             && state.reservation_against(id, Some(worker), &self.taken, self.by).is_none();
         let unused = CapacityMap::default();
         let in_use = if fits { &self.taken.capacity } else { &unused };
-        if state.is_at_slot_share(
-            worker,
-            action,
-            Selected { all, of_team: self.heads.taken(action) },
-        ) || self.shares.closed_limit(state, action, &self.taken.passed).is_some()
+        let selected = Selected { all, of_team: self.heads.taken(action) };
+        if !self.is_filling && state.is_at_slot_share(worker, action, selected)
+            || self.shares.closed_limit(state, action, &self.taken.passed).is_some()
             || self.shares.closed_capacity(state, worker, action, need, in_use).is_some()
         {
             self.close(head);
@@ -225,6 +262,9 @@ impl<'a> Search<'a> {
         self.shares.take(state, action, need);
         self.heads.take(action);
         self.picked.jobs.push(id);
+        if let Some(process) = process {
+            *self.shared.entry(process).or_default() += 1;
+        }
         // Its reservation counts against later jobs until it has started.
         self.picked.is_partial |= self.may_reserve && state.reservations.contains_key(&id);
         true

@@ -332,6 +332,7 @@ fn end_of_run(end: &AttemptEnd) -> String {
         AttemptEnd::Canceled => "was canceled".to_owned(),
         AttemptEnd::CouldNotStart(reason) => format!("could not start ({reason})"),
         AttemptEnd::WorkerDead => "lost (worker died)".to_owned(),
+        AttemptEnd::Interrupted => "interrupted".to_owned(),
         AttemptEnd::WorkerShutdown => "lost (worker shut down)".to_owned(),
     }
 }

@@ -24,7 +24,7 @@ fn with_holder(users: &[&str]) -> (Cluster, JobId) {
 }
 
 impl Cluster {
-    fn wait_for(&mut self, job: JobId, awaited: &[JobId]) {
+    pub(super) fn wait_for(&mut self, job: JobId, awaited: &[JobId]) {
         let run = Parent { job, lease: self.job(job).lease().expect("a running job") };
         let wait = self.state.wait_to_report(run, awaited.iter().copied(), self.state.now(), true);
         self.ok(Command::ReportWaits(wait.into_iter().collect()));

@@ -2,7 +2,7 @@
 
 use std::num::NonZeroU32;
 
-use stint_core::{ActionLimits, Limit, Rule};
+use stint_core::{ActionLimits, Limit, Rule, RuleKey};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
@@ -15,6 +15,8 @@ use crate::limits::{APPLICATION_RUNNING_DEFAULT, INHERITED_BYTES_MAX};
 use crate::memory::memory_to_keep;
 
 const WITHOUT_DEFAULT: [&str; 4] = ["application", "renamed_from", "schedules", "steps"];
+
+const RUNNING_DEFAULT: Option<NonZeroU32> = NonZeroU32::new(APPLICATION_RUNNING_DEFAULT);
 
 impl Reader {
     /// Takes the applications out of `root`, and copies their defaults into the tables of their actions.
@@ -33,9 +35,6 @@ impl Reader {
             let path = rule_tables::path("applications", name, errors);
             let limit = split_off(&mut value, &["max_running", "rate", "burst"]);
             let limit = limit.and_then(|it| rules::limit(&path, it, errors)).unwrap_or_default();
-            let max_running = limit.max_running.or(NonZeroU32::new(APPLICATION_RUNNING_DEFAULT));
-            let rule = Rule::Pool(limit_name(name.get_ref()), Limit { max_running, ..limit });
-            self.rule(rule, &path, name, errors);
             let wanted = Some(name.get_ref().as_str());
             let start = members.partition_point(|it| application_of(it) < wanted);
             let end = members.partition_point(|it| application_of(it) <= wanted);
@@ -43,6 +42,10 @@ impl Reader {
             if let Err(problem) = self.copy_defaults(value.get_ref(), own) {
                 errors.push(KeyError::new(&name.span(), &format!("{path}: {problem}")));
             }
+            let default = RUNNING_DEFAULT.filter(|_| !own.iter().any(|it| has_concurrency(it)));
+            let max_running = limit.max_running.or(default);
+            let rule = Rule::Pool(limit_name(name.get_ref()), Limit { max_running, ..limit });
+            self.rule(rule, &path, name, errors);
         });
     }
 
@@ -79,11 +82,17 @@ impl Reader {
     pub(super) fn limit_applications(&mut self) {
         for (name, (action, _)) in &self.actions {
             let Some(application) = &action.application.name else { continue };
+            let pool = self.rules.get(&RuleKey::Pool(limit_name(application)));
+            let is_lifted = matches!(pool, Some(Rule::Pool(_, it)) if it.max_running.is_none());
             let empty = Rule::Limits(name.clone(), ActionLimits::default());
             if !action.traits.has_children
                 && let Rule::Limits(_, limits) = self.rules.entry(empty.key()).or_insert(empty)
             {
                 limits.uses.insert(limit_name(application));
+                // The default still protects against one process for each job.
+                if is_lifted && !action.traits.is_shared() {
+                    limits.own.max_running = limits.own.max_running.or(RUNNING_DEFAULT);
+                }
             }
         }
     }
@@ -91,6 +100,11 @@ impl Reader {
 
 fn limit_name(application: &str) -> String {
     format!("{APPLICATION_LIMIT_PREFIX}{application}")
+}
+
+fn has_concurrency(table: &DeValue<'_>) -> bool {
+    let jobs = table.get("concurrency").and_then(|it| it.get_ref().as_integer());
+    jobs.is_some_and(|it| u32::from_str_radix(it.as_str(), it.radix()).is_ok_and(|it| it > 1))
 }
 
 fn application_of<'a>(table: &'a DeValue<'_>) -> Option<&'a str> {

@@ -268,3 +268,39 @@ fn an_application_gives_its_actions_defaults_and_a_limit() {
     assert!(write(&file).contains("[applications.shop]\nmax_running = 20\n"));
     assert_eq!(read_one(&write(&file)).unwrap(), file);
 }
+
+#[test]
+fn concurrency_lifts_the_default_limit_of_its_actions() {
+    let text = "[actions]\na.application = 'shop'\nb.application = 'shop'\n\
+        c = { application = 'shop', concurrency = 1 }\n\
+        [applications.shop]\ncommand = ['shop']\nconcurrency = 200";
+    let file = read_one(text).unwrap();
+    let [first, second, alone] = ["a", "b", "c"].map(|name| file.actions[name].offer().traits);
+    assert!(first.is_shared() && first == second && !alone.is_shared());
+    assert_eq!(write(&file).matches("max_running = 20\n").count(), 1);
+    let limits = &file.rules[&RuleKey::Limits("c".into())];
+    assert!(matches!(limits, Rule::Limits(_, it) if it.own.max_running.is_some()));
+    assert_eq!(read_one(&write(&file)).unwrap(), file);
+}
+
+#[test]
+fn concurrency_refuses_what_needs_a_process_for_each_job() {
+    let read = |keys: &str| read_one(&format!("[actions.a]\ncommand = ['a']\n{keys}"));
+    for keys in [
+        "cpu_time = '1s'",
+        "disconnect_timeout = '1m'",
+        "leave_background = true",
+        "wait_for_background = true",
+        "preload = true",
+        "prefetch = 4",
+        "container.image = 'alpine'",
+    ] {
+        read(&format!("concurrency = 1\n{keys}")).unwrap();
+        let problems = read(&format!("concurrency = 2\n{keys}")).unwrap_err();
+        assert!(problems[0].contains("concurrency"), "{problems:?}");
+    }
+    assert_eq!(
+        [0, 4096, 4097].map(|it| read(&format!("concurrency = {it}")).is_ok()),
+        [false, true, false]
+    );
+}

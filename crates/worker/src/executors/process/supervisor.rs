@@ -1,6 +1,5 @@
 //! Supervises an active run: sends its signals and handles its guardian's reports.
 
-use rustix::process::Pid;
 use stint_guardian::wire::Report;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -19,7 +18,7 @@ use crate::run::parking::{ParkPermit, Parking};
 use crate::run::start::Guardian;
 use crate::run::stop::{Due, Stop};
 use crate::run::warm::Warm;
-use crate::run::{Context, Lines, RunOutcome};
+use crate::run::{Context, Lines, RunOutcome, record_leader};
 
 /// The supervisor of an active run.
 pub(super) struct Supervisor<'a> {
@@ -76,7 +75,7 @@ impl<'a> Supervisor<'a> {
                         return Err(Interruption::Preloaded);
                     }
                 }
-                report = self.process.next_report() => if let Some(outcome) = self.handle_report(report) {
+                report = self.process.next_report() => if let Some(outcome) = RunOutcome::of_report(report, self.records, self.run_id) {
                     return Ok((has_lease, outcome));
                 },
                 () = sleep_until(kill_deadline), if kill_deadline.is_some() => {
@@ -210,14 +209,7 @@ impl<'a> Supervisor<'a> {
 
     /// Pauses a warm process until its next job, and returns whether that succeeded.
     pub(super) async fn pause(&self) -> bool {
-        self.process.pause(|pid| self.record_leader(pid)).await
-    }
-
-    fn record_leader(&self, pid: Pid) {
-        if let Err(error) = self.records.record_leader(self.run_id, pid) {
-            // The process can still be found by its guardian and its run ID.
-            tracing::warn!(job = %self.run_id.job, %error, "cannot record a run's PID");
-        }
+        self.process.pause(|pid| record_leader(self.records, self.run_id, pid)).await
     }
 
     /// Converts a warm process's reply to an outcome.
@@ -234,30 +226,5 @@ impl<'a> Supervisor<'a> {
     fn kill(&self, kill_deadline: &mut Option<Instant>) {
         self.process.kill();
         kill_deadline.get_or_insert_with(|| Instant::now() + KILL_TIMEOUT);
-    }
-
-    /// Handles a report, and returns the outcome if it ends the run.
-    fn handle_report(&self, report: Option<Report>) -> Option<RunOutcome> {
-        match report {
-            Some(Report::Started(pid)) => {
-                if let Some(pid) = pid {
-                    self.record_leader(pid);
-                }
-                None
-            }
-            Some(Report::Failed(reason)) => Some(RunOutcome::Failed(reason)),
-            Some(Report::NotReady(reason)) => Some(RunOutcome::NotReady(reason)),
-            Some(Report::Ended(end)) => Some(RunOutcome::Ended(end)),
-            Some(
-                Report::Leftovers(_)
-                | Report::Empty
-                | Report::Paused(_)
-                | Report::OutOfMemory
-                | Report::Fenced
-                | Report::Unfenced(_)
-                | Report::Used(_),
-            ) => None,
-            Some(Report::Gone | Report::Reusable) | None => Some(RunOutcome::Lost),
-        }
     }
 }

@@ -3,7 +3,6 @@
 //!
 //! The process is guarded like a run. If it can fork, it stays as the preloaded process, so the code is loaded once.
 
-use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::os::unix::net::UnixStream;
@@ -12,7 +11,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Deserialize;
-use stint_core::{Declarations, JobId, LeaseId, Parameters};
 use stint_declare::Action;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 use tokio::net::unix::pipe::Receiver;
@@ -20,7 +18,6 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use crate::handover::format::HeldBytes;
-use crate::host::proc::RunId;
 use crate::host::wait::blocking;
 use crate::limits::{
     CODE_ERROR_CHARS_MAX, CODE_LOAD_TIMEOUT, CODE_LOADS_AT_ONCE_MAX, CODE_OUTPUT_BYTES_MAX,
@@ -28,20 +25,14 @@ use crate::limits::{
 };
 use crate::output::mask::Mask;
 use crate::output::{Pipes, pipes};
-use crate::requirements::obstacles_in;
-use crate::run::handle::Process;
-use crate::run::invocation::{Invocation, test_cluster};
-use crate::run::isolate::isolate;
+use crate::run::invocation::Invocation;
+use crate::run::jobless::{self, Jobless};
 use crate::run::preload::{self, Forker, Preloaded};
-use crate::run::start::Guardian;
 use crate::run::warm::{Origin, PRELOADED};
-use crate::run::{Context, NotStarted, launch};
+use crate::run::{Context, launch};
 
 /// The variable that asks a process for its description.
 const VARIABLE: &str = "STINT_DESCRIBE";
-
-/// Marks the record and cgroup of a process without a job. No lease is that high.
-const WITHOUT_JOB: u64 = 1 << 62;
 
 static LOADS: Semaphore = Semaphore::const_new(CODE_LOADS_AT_ONCE_MAX);
 
@@ -90,7 +81,7 @@ pub(super) async fn run(context: &Context, action: &Arc<Action>) -> Result<Descr
         let context = context.clone();
         let action = Arc::clone(action);
         move || {
-            let (invocation, mask) = resolve(&context, &action)?;
+            let (invocation, mask) = jobless::resolve(&context, &action)?;
             let loader = start(&context, &action, invocation).map_err(|error| error.to_string())?;
             Ok::<_, String>((loader, mask))
         }
@@ -130,85 +121,30 @@ pub(super) async fn run(context: &Context, action: &Arc<Action>) -> Result<Descr
     })?;
     if can_fork && let Some(forker) = &process.forker {
         *forker.load_output.lock() = tails;
-        context.supply("", action, disconnect_timeout(action)).share(context, &process);
+        let disconnect_timeout = action.offer().disconnect_timeout(None);
+        context
+            .supply("", action, disconnect_timeout.map_or_default(Duration::from))
+            .share(context, &process);
     }
     Ok(description)
 }
 
-/// Resolves the process as for a job, without the job's variables. Reads the disk.
-fn resolve(context: &Context, action: &Action) -> Result<(Invocation, Mask), String> {
-    let program = context.rule.as_ref().map(|rule| rule.check(action)).transpose()?.flatten();
-    let secrets = RefCell::new(Vec::new());
-    let secret = |name: &str| {
-        context.secrets.get(name).inspect(|value| secrets.borrow_mut().push(value.clone()))
-    };
-    let action = Action { declarations: Declarations::default(), ..action.clone() };
-    // Settings often test for these to recognize a job's process.
-    let mut variables = vec![("STINT_JOB_ID", String::new()), ("STINT_ACTION", String::new())];
-    variables.push(("STINT_WORKER_ID", context.cluster.me().to_string()));
-    variables.extend(test_cluster());
-    let mut invocation =
-        Invocation::resolve(&action, &Parameters::new(), variables, &context.passed, &secret)?;
-    invocation.program = program.unwrap_or(invocation.program);
-    invocation.note_release(context.code_load);
-    if let Err(NotStarted::Failed(reason) | NotStarted::NotReady(reason)) =
-        isolate(context, "", &action, &mut invocation)
-    {
-        return Err(reason);
-    }
-    let mask = Mask::new(secrets.take());
-    match obstacles_in(&action, context.passed.0.get("PATH")).first() {
-        Some((_, reason)) => Err(mask.text(reason)),
-        None => Ok((invocation, mask)),
-    }
-}
-
-fn disconnect_timeout(action: &Action) -> Duration {
-    action.offer().disconnect_timeout(None).map_or_default(Duration::from)
-}
-
 /// Starts the process under a guardian. Blocks.
 fn start(context: &Context, action: &Arc<Action>, invocation: Invocation) -> io::Result<Loader> {
-    let Context { records, program, lease, .. } = context;
-    // A counter would repeat the names of the records that an upgrade hands over.
-    let mut random = [0; 8];
-    getrandom::fill(&mut random)?;
-    let number = LeaseId(WITHOUT_JOB | (u64::from_ne_bytes(random) % WITHOUT_JOB));
-    let run_id = RunId { lease: number, job: JobId::from_bytes([0; 16]) };
-    let mut launch = launch::for_process(invocation.clone(), number, &records.cgroups, program)
-        .map_err(io::Error::other)?;
+    let (Context { records, program, .. }, run_id) = (context, jobless::new_run_id()?);
+    let mut launch =
+        launch::for_process(invocation.clone(), run_id.lease, &records.cgroups, program)
+            .map_err(io::Error::other)?;
     launch.environment.insert(VARIABLE.to_owned(), "1".to_owned());
     if preload::is_enabled(context, action) {
         launch.environment.insert(preload::VARIABLE.to_owned(), "1".to_owned());
-        launch.cgroup = preload::parent_cgroup(context, action, number);
+        launch.cgroup = preload::parent_cgroup(context, action, run_id.lease);
     }
-    let (pipes, [out, err]) = Pipes::new(action.merges_stderr)?;
-    let (socket, input) = UnixStream::pair()?;
-    socket.set_nonblocking(true)?;
-    let process = Process::new(program)?;
-    let disconnect_timeout = disconnect_timeout(action);
-    let origin = Origin::new(context, action, disconnect_timeout, invocation);
-    let forker = Forker::new(origin, socket.try_clone()?.into(), process.guardian());
-    let (subscription, until) = lease
-        .guard(run_id, process.link(), disconnect_timeout)
-        .ok_or_else(|| io::Error::other("the worker's lease has expired"))?;
-    subscription.detach();
-    launch.until = until;
-    records
-        .begin(run_id)
-        .and_then(|()| records.record_guardian(run_id, process.guardian()))
-        .and_then(|()| process.launch(&launch, &[out, err, input.into()]))
-        .inspect_err(|_| records.end(number))?;
-    let guardian = Guardian {
-        process,
-        run_id,
-        has_pid_namespace: launch.has_pid_namespace,
-        disconnect_timeout,
-        subscription,
-        preloaded: None,
-        cgroup: None,
-    };
-    Ok(Loader { process: Preloaded::new(context, guardian, Some(forker)), socket, pipes })
+    let Jobless { guardian, socket, pipes } = jobless::start(context, action, run_id, launch)?;
+    let origin = Origin::new(context, action, guardian.disconnect_timeout, invocation);
+    let forker =
+        socket.try_clone().map(|it| Forker::new(origin, it.into(), guardian.process.guardian()));
+    Ok(Loader { process: Preloaded::new(context, guardian, forker.ok()), socket, pipes })
 }
 
 /// Returns the description, and whether the process offers forks.

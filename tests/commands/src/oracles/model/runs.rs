@@ -150,7 +150,7 @@ impl Model {
                 self.fail(i);
             }
             ExitCause::Snooze(delay) => self.snooze(i, (*delay).min(limits::BACKOFF_MAX)),
-            ExitCause::Unstarted => unreachable!("prefetch is not modeled"),
+            ExitCause::Unstarted | ExitCause::Interrupted => unreachable!("this is not modeled"),
             ExitCause::Shutdown => self.lose(i, Status::WorkerShutdown, false),
             ExitCause::LeaseLost => self.lose(i, Status::WorkerDead, false),
         }
