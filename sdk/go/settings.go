@@ -1,6 +1,7 @@
 package stint
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"github.com/BurntSushi/toml"
+	"github.com/stint/stint/sdk/go/internal/jobtoken"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 )
@@ -115,10 +117,12 @@ func New(o Options) (*Client, error) {
 	}
 	o.CA = firstOf(o.CA, variable("STINT_CA"), saved.CA)
 	token := strings.TrimSpace(firstOf(o.Token, variable("STINT_TOKEN"), saved.Token))
-	currentToken := func() string { return token }
+	currentToken := func(context.Context) string { return token }
 	if isInJob && o.Token == "" {
-		// A client can outlive a job of a warm process, and each job has its own token.
-		currentToken = func() string { return firstOf(variable("STINT_TOKEN"), token) }
+		// A client can serve many jobs of a process, and each job has its own token.
+		currentToken = func(ctx context.Context) string {
+			return firstOf(jobtoken.Of(ctx), variable("STINT_TOKEN"), token)
+		}
 	}
 	client := &Client{timeout: o.Timeout}
 	if strings.IndexFunc(token, func(r rune) bool { return r < '!' || r > '~' }) >= 0 {

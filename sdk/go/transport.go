@@ -125,7 +125,7 @@ func (f *failover) attempt(ctx context.Context, timeout time.Duration, c call, m
 // replica holds the connections to one replica.
 type replica struct {
 	address  string
-	token    func() string
+	token    func(context.Context) string
 	prefix   string
 	security grpc.DialOption
 	mutex    sync.Mutex
@@ -157,7 +157,7 @@ func (r *replica) open(ctx context.Context, c call) (grpc.ClientStream, error) {
 		return nil, err
 	}
 	go func(ended <-chan struct{}) { <-ended; conn.calls.Add(-1) }(ctx.Done())
-	if token := r.token(); token != "" {
+	if token := r.token(ctx); token != "" {
 		ctx = metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+token)
 	}
 	stream, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true}, r.prefix+c.method, c.options...)

@@ -29,6 +29,8 @@ import (
 func main() {
 	if versions := os.Getenv("VERSIONS"); versions != "" {
 		app.Main(till(versions))
+	} else if os.Getenv("FAREWELLS") != "" {
+		concurrentJob()
 	} else if os.Args[1] == "job" {
 		job.ServeWith(hooks, work)
 	} else if os.Args[1] == "job-without-hooks" {

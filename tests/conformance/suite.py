@@ -262,6 +262,7 @@ def isolation(subject: Subject) -> None:
 
     first = pid("submit")
     subject.work("no-retry")
+    subject.work("fail")
     equal([pid("tidy"), pid("earlier")], [first] * 2)
     *values, deadline = json.loads(subject.work("describe", deadline="1h").result)
     equal(values, ["earlier", *TRACE, 1])

@@ -37,6 +37,8 @@ QUIET_BYTES_MAX = 64 << 10
 # A starved process must not look like a crashed one.
 REPLICA_SETTINGS = ["raft.heartbeat=300ms", "raft.election_min=1s", "raft.election_max=2s", "raft.request_timeout=30s"]
 WORKER_SETTINGS = ["worker.lease_ttl=30s", "worker.drain_limit=1s"]
+# These actions get `concurrency`, unless the last release runs them.
+SHARED_ACTIONS = ["survey", "charge", "checkout", "import", "bystander"]
 
 Judgement = Literal["ledger", "cost", "alarms"]
 
@@ -270,6 +272,10 @@ class Company:
         if self.plan.release:
             # The last release does not infer this from the schedule's use of its scheduled time.
             declarations["actions"]["report"]["schedules"][0]["missed"] = "all"
+        else:
+            for name in SHARED_ACTIONS:
+                declarations["actions"][name].pop("prefetch", None)
+                declarations["actions"][name]["concurrency"] = 8
         for action in declarations["actions"].values():
             for table in (action, *action.get("steps", {}).values()):
                 if behavior := table.pop("behavior", ""):

@@ -1,13 +1,14 @@
 """The program of all the company's actions: `job.py BEHAVIOR`, in the company's directory.
 
-It implements the protocol of warm processes itself, because importing the Python package would cost more CPU time than
-the jobs of the small test.
+It implements the protocols of warm and shared processes itself, because importing the Python package would cost more
+CPU time than the jobs of the small test.
 """
 
 import json
 import os
 import sys
 import time
+from collections.abc import Callable
 
 Variables = dict[str, str]
 LEDGER = os.open("ledger", os.O_WRONLY | os.O_APPEND)
@@ -20,6 +21,9 @@ def main() -> None:
         return
     known = (work, flaky, doomed, querying, snoozing, long, held, released, parent, waiting, tick, step, alarm, visit)
     behaviors = {it.__name__: it for it in (*known, echo)}
+    if "STINT_CONCURRENCY" in os.environ:
+        serve_shared(behaviors[sys.argv[1]])
+        return
     job = dict(os.environ)
     while True:
         code = behaviors[sys.argv[1]](job)
@@ -28,6 +32,33 @@ def main() -> None:
         if not (line := sys.stdin.readline()):
             return
         job.update(json.loads(line))
+
+
+def serve_shared(behavior: Callable[[Variables], int]) -> None:
+    """Runs each job in a thread, and ignores aborts."""
+    from threading import Thread
+
+    def run(job: Variables) -> None:
+        if "STINT_TOKEN" in job:
+            os.write(0, f"token {job['STINT_LEASE']}\n".encode())
+        code = behavior(job)
+        send(f"end {job['STINT_LEASE']} {code}", job.get("result", ""))
+
+    environment = dict(os.environ)
+    for message in map(json.loads, sys.stdin):
+        if "abort" not in message:
+            Thread(target=run, args=[environment | message]).start()
+
+
+def send(header: str, text: str) -> None:
+    os.write(0, f"{header} {len(text.encode())}\n{text}".encode())
+
+
+def say(job: Variables, line: str) -> None:
+    if "STINT_CONCURRENCY" in job:
+        send(f"out {job['STINT_LEASE']}", f"{line}\n")
+    else:
+        print(line, flush=True)
 
 
 def work(job: Variables) -> int:
@@ -61,7 +92,7 @@ def long(job: Variables) -> int:
     while now() < float(job["STINT_PARAM_READY"]) and not os.path.exists("closed"):
         if printed_offset != offset():
             printed_offset = offset()
-            print("still working", flush=True)
+            say(job, "still working")
             record("printed", job["STINT_PARAM_PIECE"], job["STINT_JOB_ID"])
         time.sleep(0.2)
     return work(job)
@@ -153,16 +184,19 @@ def alarm(job: Variables) -> int:
 
 
 def finish(job: Variables, piece: str) -> int:
-    print(f"finished {piece}")
+    say(job, f"finished {piece}")
     record("done", piece, job["STINT_JOB_ID"])
     return 0
 
 
 def fail(job: Variables, reason: str) -> int:
-    print("not finished")
+    say(job, "not finished")
     record("printed", job["STINT_PARAM_PIECE"], job["STINT_JOB_ID"])
-    with open(job["STINT_RESULT"], "w") as result:
-        result.write(reason)
+    if "STINT_CONCURRENCY" in job:
+        job["result"] = reason
+    else:
+        with open(job["STINT_RESULT"], "w") as result:
+            result.write(reason)
     return 1
 
 

@@ -55,7 +55,7 @@ func Main(application Application) {
 		}
 	}
 	isDescribed := os.Getenv("STINT_DESCRIBE") != ""
-	if len(os.Args) > 1 || !isDescribed && os.Getenv("STINT_RESULT") == "" {
+	if len(os.Args) > 1 || !isDescribed && os.Getenv("STINT_RESULT")+os.Getenv("STINT_CONCURRENCY") == "" {
 		exit(application.runCommand(os.Args[1:]))
 	}
 	served.Name = application.Name
@@ -77,7 +77,7 @@ func Main(application Application) {
 			}
 			return action.Handler(ctx, run)
 		}
-		fmt.Fprintf(os.Stderr, "stint: this worker's code of %s cannot run the job\n", application.Name)
+		fmt.Fprintf(run.Stderr(), "stint: this worker's code of %s cannot run the job\n", application.Name)
 		return nil, job.Snooze(otherCodeSnooze)
 	})
 }
@@ -101,7 +101,7 @@ func waitForCode(run job.Run, reason error) error {
 	if run.Attempt > misfitAttemptsMax {
 		return job.NoRetry(reason)
 	}
-	fmt.Fprintln(os.Stderr, "stint: waiting for code that fits:", reason)
+	fmt.Fprintln(run.Stderr(), "stint: waiting for code that fits:", reason)
 	return job.Snooze(otherCodeSnooze * time.Duration(run.Attempt))
 }
 

@@ -79,6 +79,11 @@ func (a Application) declarations(set, program, revision string) Keys {
 		if action.oldestVersion() < action.version() {
 			keys["code_reads_from"] = action.oldestVersion()
 		}
+		// A shared process is not replaced after a number of jobs, unless the application asks for that.
+		own := merge(merge(Keys{"concurrency": 1}, a.Defaults), action.Keys)
+		if fmt.Sprint(own["concurrency"]) != "1" && own["reuse"] == nil {
+			keys["reuse"] = 0
+		}
 		actions[name] = merge(keys, action.Keys)
 	}
 	command := []string{strings.NewReplacer("{", "{{", "}", "}}").Replace(program)}

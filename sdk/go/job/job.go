@@ -1,4 +1,5 @@
-// Package job runs a function as a job's process: for one job, or with `reuse` for many in sequence.
+// Package job runs a function as a job's process: for one job, with `reuse` for many in sequence, or with `concurrency`
+// for many at once.
 package job
 
 import (
@@ -6,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/signal"
 	"runtime/debug"
@@ -42,6 +44,8 @@ type Run struct {
 	variables *map[string]string
 	// problem is the reason why the parameters could not be read.
 	problem error
+	// shared is nil if the job has its process to itself.
+	shared *sharedJob
 }
 
 // Hooks are functions that run with each job, under its lease. Each may be nil.
@@ -96,7 +100,7 @@ func variableOf(parameter string) string {
 
 // Progress reports a percentage and a message. Pass -1 if the percentage is unknown. The worker limits the rate.
 func (r Run) Progress(percent int, message string) {
-	if r.variable("STINT_LEASE") != os.Getenv("STINT_LEASE") {
+	if r.shared == nil && r.variable("STINT_LEASE") != os.Getenv("STINT_LEASE") {
 		return
 	}
 	amount := strconv.Itoa(percent)
@@ -105,7 +109,23 @@ func (r Run) Progress(percent int, message string) {
 	} else if percent > 100 {
 		amount = "100"
 	}
-	fmt.Fprintf(os.Stderr, "::stint-progress %s %.200s\n", amount, strings.NewReplacer("\n", " ", "\r", " ").Replace(message))
+	fmt.Fprintf(r.Stderr(), "::stint-progress %s %.200s\n", amount, strings.NewReplacer("\n", " ", "\r", " ").Replace(message))
+}
+
+// Stdout returns the writer for the job's output. With `concurrency`, os.Stdout belongs to no job.
+func (r Run) Stdout() io.Writer {
+	if r.shared == nil {
+		return os.Stdout
+	}
+	return output{r.shared, "out", os.Stdout}
+}
+
+// Stderr is like [Run.Stdout], for errors.
+func (r Run) Stderr() io.Writer {
+	if r.shared == nil {
+		return os.Stderr
+	}
+	return output{r.shared, "err", os.Stderr}
 }
 
 func (r Run) variable(name string) string {
@@ -119,14 +139,20 @@ func (r Run) variable(name string) string {
 // when the job is canceled, its deadline passes, or its worker shuts down.
 //
 // The returned value becomes the job's result: nothing for nil, a []byte unchanged, and anything else as JSON. After an
-// error or a panic, the job fails with that reason. After an unexpected error, or if a job leaves a goroutine behind,
-// the process exits so that no other job inherits it.
+// error or a panic, the job fails with that reason. With `concurrency`, each job has its own goroutine.
+// Otherwise the process exits after a panic, or if a job leaves a goroutine behind, so that no other job inherits it.
 func Serve[T any](handler func(context.Context, Run) (T, error)) {
 	ServeWith(Hooks{}, handler)
 }
 
 // ServeWith is like [Serve], with hooks.
 func ServeWith[T any](hooks Hooks, handler func(context.Context, Run) (T, error)) {
+	if os.Getenv("STINT_CONCURRENCY") != "" {
+		serveShared(func(ctx context.Context, run Run) error {
+			_, err := runJob(ctx, run, hooks, handler, false)
+			return err
+		})
+	}
 	if os.Getenv("STINT_RESULT") == "" {
 		fmt.Fprintln(os.Stderr, "STINT_RESULT is not set: run this program as the command of a stint action")
 		os.Exit(2)
@@ -143,7 +169,7 @@ func ServeWith[T any](hooks Hooks, handler func(context.Context, Run) (T, error)
 		if err != nil {
 			code = 1
 		}
-		if !isWarm || ctx.Err() != nil || (err != nil && directiveOf(err) == "") {
+		if !isWarm || ctx.Err() != nil || errors.Is(err, errPanic) {
 			writeInstead(run, inline)
 			os.Exit(code)
 		}
@@ -212,7 +238,7 @@ func runOf(own map[string]string) Run {
 }
 
 // runJob calls the hooks and the handler, and writes the result or the failure. With mayReply, it returns a result that
-// fits in the reply instead of writing it. The context process ends on SIGTERM.
+// fits in the reply instead of writing it. The context process ends when the worker stops the job.
 func runJob[T any](process context.Context, run Run, hooks Hooks, handler func(context.Context, Run) (T, error), mayReply bool) (inline []byte, err error) {
 	ctx, end := jobContext(process, run)
 	defer end()
@@ -228,7 +254,7 @@ func runJob[T any](process context.Context, run Run, hooks Hooks, handler func(c
 			if err != nil {
 				return err
 			}
-			ctx = derived
+			ctx = run.shared.attach(derived)
 		}
 		value, err := handler(ctx, run)
 		if err != nil {
@@ -247,16 +273,16 @@ func runJob[T any](process context.Context, run Run, hooks Hooks, handler func(c
 		writeFailure(run, err)
 	}
 	if err != nil && !isSnooze(err) {
-		fmt.Fprintln(os.Stderr, err)
+		fmt.Fprintln(run.Stderr(), err)
 		if hooks.OnFailure != nil {
-			callHook("OnFailure", func() { hooks.OnFailure(ctx, run, err) })
+			callHook(run, "OnFailure", func() { hooks.OnFailure(ctx, run, err) })
 		}
 		if hooks.OnFinalFailure != nil && (run.RetriesLeft == 0 || directiveOf(err) == "no-retry") {
-			callHook("OnFinalFailure", func() { hooks.OnFinalFailure(ctx, run, err) })
+			callHook(run, "OnFinalFailure", func() { hooks.OnFinalFailure(ctx, run, err) })
 		}
 	}
 	if hooks.After != nil {
-		callHook("After", func() { hooks.After(ctx, run) })
+		callHook(run, "After", func() { hooks.After(ctx, run) })
 	}
 	return inline, err
 }
@@ -271,6 +297,9 @@ func jobContext(process context.Context, run Run) (context.Context, func()) {
 	return ctx, func() {
 		// A handler that stops early and returns no error would count as done, if it ended before the worker's timer.
 		if cancel(); errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			if run.shared != nil {
+				<-process.Done() // An exit would interrupt the other jobs.
+			}
 			select {
 			case <-process.Done():
 			case <-time.After(signalTimeout):
@@ -281,18 +310,20 @@ func jobContext(process context.Context, run Run) (context.Context, func()) {
 	}
 }
 
+var errPanic = errors.New("panic")
+
 // recovering converts a panic to an error.
 func recovering(call func() error) (err error) {
 	defer func() {
 		if cause := recover(); cause != nil {
-			err = fmt.Errorf("panic: %v\n\n%s", cause, debug.Stack())
+			err = fmt.Errorf("%w: %v\n\n%s", errPanic, cause, debug.Stack())
 		}
 	}()
 	return call()
 }
 
-func callHook(name string, call func()) {
+func callHook(run Run, name string, call func()) {
 	if err := recovering(func() error { call(); return nil }); err != nil {
-		fmt.Fprintf(os.Stderr, "stint: the %s hook failed: %v\n", name, err)
+		fmt.Fprintf(run.Stderr(), "stint: the %s hook failed: %v\n", name, err)
 	}
 }

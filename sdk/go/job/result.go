@@ -17,7 +17,7 @@ const unfinished = "::stint-unfinished"
 
 // markUnfinished makes the job fail if its process exits before the handler returns. Go cannot intercept os.Exit.
 func markUnfinished(run Run) error {
-	if run.variable("STINT_PROTOCOL") == "" {
+	if run.shared != nil || run.variable("STINT_PROTOCOL") == "" {
 		return nil
 	}
 	// Package os makes up to five more system calls, to find out that it cannot poll a file.
@@ -40,7 +40,7 @@ func encodeResult(run Run, value any) ([]byte, error) {
 	if err == nil {
 		err = findLoss(reflect.ValueOf(value))
 	}
-	if err != nil || run.variable("STINT_PROTOCOL") == "" {
+	if err != nil || run.shared == nil && run.variable("STINT_PROTOCOL") == "" {
 		return data, err
 	}
 	return append([]byte("::stint-encoding {\"type\":\"any\"}\t"), data...), nil
@@ -50,7 +50,9 @@ func encodeResult(run Run, value any) ([]byte, error) {
 // in the reply, which is then not nil even if it is empty.
 func keepResult(run Run, value any, mayReply bool) (inline []byte, err error) {
 	var data []byte
-	if value == nil {
+	if value == nil && run.shared != nil {
+		return nil, nil
+	} else if value == nil {
 		// The handler may have written the file itself.
 		if data, _ = os.ReadFile(run.variable("STINT_RESULT")); !bytes.HasPrefix(data, []byte(unfinished)) {
 			return nil, nil
@@ -89,6 +91,9 @@ func resultLost(cause error) error {
 }
 
 func writeResult(run Run, data []byte) error {
+	if run.shared != nil {
+		return run.shared.keep(data)
+	}
 	return os.WriteFile(run.variable("STINT_RESULT"), data, 0o600)
 }
 

@@ -83,7 +83,10 @@ function declarations({ name, jobs, defaults }: Application, given: { [key in ke
     const versions = { code_version: newest, ...(oldest < newest && { code_reads_from: oldest }) };
     const given = job.keys?.schedules;
     const schedules = Array.isArray(given) && { schedules: given.map((each) => declaredSchedule(job, each)) };
-    actions[job.action] = { application: name, ...versions, ...job.keys, ...schedules };
+    // A shared process is not replaced after a number of jobs, unless the application asks for that.
+    const { concurrency = 1, reuse } = { ...defaults, ...job.keys };
+    const lasting = Number(concurrency) > 1 && reuse === undefined && { reuse: 0 };
+    actions[job.action] = { application: name, ...versions, ...lasting, ...job.keys, ...schedules };
   }
   return stringify({ set: given.set ?? name, applications: { [name]: application }, actions });
 }

@@ -12,6 +12,7 @@ import { Leftovers } from "./leftovers.js";
 import { OTHER_CODE_SNOOZE_MS, REASON_LENGTH_MAX, WAKE_PAUSE_MIN_MS, WAKE_TURNS } from "./limits.js";
 import { refuseUnknown } from "./options.js";
 import { type Run, runOf, type ServedRun, type Variables } from "./run.js";
+import { type Attempt, isShared, serveShared } from "./shared.js";
 import { Stop } from "./stop.js";
 import { flushTransports } from "./transports.js";
 import { ownActions } from "./undeclared.js";
@@ -37,19 +38,10 @@ export interface Hooks {
   after?(run: ServedRun): unknown;
 }
 
-/** The job that the process is running. */
-interface CurrentJob {
-  variables: Variables;
-  signal: () => AbortSignal;
-  results: ResultWriter;
+/** A job that the process is running. */
+interface CurrentJob extends Attempt {
   /** Calls a function in the asynchronous context that the `around` hook has given the handler. */
   inHandlerContext?: (call: () => unknown) => unknown;
-}
-
-interface Outcome {
-  code: number;
-  /** Whether an unexpected error may have left the process in a broken state. */
-  isBroken: boolean;
 }
 
 /**
@@ -57,18 +49,23 @@ interface Outcome {
  * the one for the job's action.
  *
  * The returned value becomes the job's result: a `Uint8Array` unchanged, and anything else as JSON. If the handler
- * throws, the job fails with the error as its reason. After an unexpected error, or if a job leaves work behind, the
- * process exits so that no other job inherits it.
+ * throws, the job fails with the error as its reason. With `concurrency`, the process runs several jobs at once.
+ * Otherwise it exits if a job leaves work behind, so that no other job inherits it.
  */
 export async function serve(handler: Handler | readonly ActionHandler[], hooks: Hooks = {}): Promise<never> {
   if (process.env.STINT_DESCRIBE) {
     describe(typeof handler === "function" ? undefined : handler);
     process.exit(0);
   }
-  if (!process.env.STINT_RESULT) {
+  if (!process.env.STINT_RESULT && !isShared) {
     throw new Error("STINT_RESULT is not set: run this program as the command of a stint action");
   }
   refuseUnknown("serve", hooks, ["before", "around", "onFailure", "onFinalFailure", "after"]);
+  const run = (job: Attempt) => runJob(handlerOf(handler, job.run.action), hooks, job);
+  return isShared ? serveShared(run) : serveInSequence(run, hooks.after !== undefined);
+}
+
+async function serveInSequence(run: (job: Attempt) => Promise<number>, hasAfterHook: boolean): Promise<never> {
   const leftovers = process.env.STINT_REUSE ? new Leftovers() : undefined;
   delete process.env.STINT_REUSE;
   const stop = new Stop();
@@ -76,22 +73,22 @@ export async function serve(handler: Handler | readonly ActionHandler[], hooks: 
   // Otherwise a store that one job has set with `enterWith` would stay for the next.
   const inFirstContext = AsyncLocalStorage.snapshot();
   for (let variables: Variables = { ...process.env }; ;) {
-    const [own, job] = [handlerOf(handler, variables.STINT_ACTION ?? ""), { variables, results }];
-    const work = () => stop.protect((signal) => runJob(own, hooks, { ...job, signal }));
-    let { code, isBroken } = await inFirstContext(() => (leftovers ? leftovers.track(work) : work()));
+    const work = () => stop.protect((signal) => run(attemptOf(variables, signal, results)));
+    const code = await inFirstContext(() => (leftovers ? leftovers.track(work) : work()));
+    let isBroken = false;
     // The outcome is decided. An error in what the job left behind must not make it run again.
     const onLateError = (error: unknown) => {
       console.error("stint: an error occurred after the job had ended:", error);
       isBroken = true;
     };
     process.on("uncaughtException", onLateError);
-    const left = isBroken ? undefined : await leftovers?.find();
+    const left = await leftovers?.find();
     if (left) console.error(`stint: the job left ${left} behind, so its process exits; await all work in the handler`);
     await flushTransports();
     await flushOutput();
     if (!leftovers || isBroken || left || stop.isRequested) process.exit(code);
     const pausedAt = performance.now();
-    variables = nextJob(code, results.takeInline(hooks.after !== undefined)) ?? process.exit(0);
+    variables = nextJob(code, results.takeInline(hasAfterHook)) ?? process.exit(0);
     process.off("uncaughtException", onLateError);
     // Connection pools must see the timers that expired and the sockets that closed while the process was stopped.
     const turns = performance.now() - pausedAt < WAKE_PAUSE_MIN_MS ? 0 : WAKE_TURNS;
@@ -102,7 +99,7 @@ export async function serve(handler: Handler | readonly ActionHandler[], hooks: 
 /** Runs the command in the program's arguments, `deploy` or `declare`, or else the worker's jobs, as `serve` does. */
 export async function serveApplication(application: Application, hooks: Hooks = {}): Promise<never> {
   refuseUnknown("application", application, ["name", "jobs", "defaults"]);
-  if (process.argv.length <= 2 && (process.env.STINT_RESULT || process.env.STINT_DESCRIBE)) {
+  if (process.argv.length <= 2 && (isShared || process.env.STINT_RESULT || process.env.STINT_DESCRIBE)) {
     for (const { action } of application.jobs) ownActions.add(action);
     return serve(application.jobs, hooks);
   }
@@ -155,23 +152,39 @@ async function expectingReturn<T>(file: string, work: () => Promise<T>): Promise
   }
 }
 
-async function runJob(handler: Handler & { version?: number }, hooks: Hooks, job: CurrentJob): Promise<Outcome> {
-  const [run, file] = [runOf(withLargeValues(job.variables), job.signal), job.variables.STINT_RESULT ?? ""];
+/** Returns the attempt of a job that has the process to itself. */
+function attemptOf(variables: Variables, signal: () => AbortSignal, results: ResultWriter): Attempt {
+  const file = variables.STINT_RESULT ?? "";
+  const progress = (line: string) => process.env.STINT_LEASE === variables.STINT_LEASE && process.stderr.write(line);
   process.exitCode = 0;
+  return {
+    run: runOf(withLargeValues(variables), signal, progress),
+    hasEncodings: variables.STINT_PROTOCOL !== undefined,
+    supervise: (work) => expectingReturn(file, work),
+    succeed: (result) => results.keep(variables, typeof result === "string" ? Buffer.from(result) : result),
+    fail(reason) {
+      writeFileSync(file, reason);
+      // A hook may leave nothing to wait for.
+      process.exitCode = 1;
+    },
+  };
+}
+
+/** Calls the hooks and the handler, and returns the job's exit code. */
+async function runJob(handler: Handler & { version?: number }, hooks: Hooks, job: CurrentJob): Promise<number> {
+  const { run } = job;
   try {
-    const value = await expectingReturn(file, async () => {
-      await hooks.before?.(run);
+    const value = await job.supervise(async () => {
+      if (hooks.before) await hooks.before(run);
       return callHandler(handler, hooks, run, job);
     });
     keepResult(job, value, handler.version);
-    return { code: 0, isBroken: false };
+    return 0;
   } catch (error) {
     const [directive, reason] = [directiveOf(error), inspect(error)];
     // The text of an error must not pass for a directive.
     const start = directive ? `::stint-${directive}\n` : /^\s*::stint-/.test(reason) ? " " : "";
-    writeFileSync(file, start + reason.slice(0, REASON_LENGTH_MAX));
-    // A hook may leave nothing to wait for.
-    process.exitCode = 1;
+    job.fail(start + reason.slice(0, REASON_LENGTH_MAX));
     if (!isSnooze(error)) {
       const { inHandlerContext = (call) => call() } = job;
       // Sentry records console output in the current scope.
@@ -180,9 +193,9 @@ async function runJob(handler: Handler & { version?: number }, hooks: Hooks, job
       if (run.retriesLeft === 0 || directive === "no-retry")
         await callHook("onFinalFailure", () => inHandlerContext(() => hooks.onFinalFailure?.(run, error)));
     }
-    return { code: 1, isBroken: !directive };
+    return 1;
   } finally {
-    await callHook("after", () => hooks.after?.(run));
+    if (hooks.after) await callHook("after", () => hooks.after?.(run));
   }
 }
 
@@ -213,12 +226,12 @@ async function callHook(name: keyof Hooks, call: () => unknown): Promise<void> {
   }
 }
 
-function keepResult({ variables, results }: CurrentJob, value: unknown, version: number | undefined): void {
+function keepResult(job: Attempt, value: unknown, version: number | undefined): void {
   try {
-    if (value instanceof Uint8Array) results.keep(variables, value);
+    if (value instanceof Uint8Array) job.succeed(value);
     else if (value !== undefined) {
       const { text, encoding } = isEncoded(value) ? value : encode("the result", value, version);
-      results.keep(variables, Buffer.from(variables.STINT_PROTOCOL ? `::stint-encoding ${encoding}\t${text}` : text));
+      job.succeed(job.hasEncodings ? `::stint-encoding ${encoding}\t${text}` : text);
     }
   } catch (cause) {
     throw new NoRetry("the job ran, but its result cannot be kept", { cause });

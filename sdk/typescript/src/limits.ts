@@ -107,3 +107,12 @@ export const DEPLOYMENT_WAIT_SECONDS = 900;
 
 /** The attempts for which a job waits if the code cannot read its version. The delay grows with each, for about an hour. */
 export const MISFIT_ATTEMPTS_MAX = 26;
+/** The output in one message to the worker, and the result. The worker accepts no more. */
+export const OUTPUT_MESSAGE_BYTES_MAX = 64 << 10;
+export const RESULT_MESSAGE_BYTES_MAX = 64 << 20;
+/** How long a retired shared process waits for its shutdown hooks and remaining work. The worker kills it after 5 s. */
+export const SHUTDOWN_MS = 4_000;
+/** The unsent output from which a stream that is piped to `process.stdout` waits. */
+export const UNSENT_BYTES_MAX = 256 << 10;
+/** Output waits for the end of the event loop's turn only if the last write to the worker is this recent. */
+export const OUTPUT_DELAY_MS = 5;

@@ -36,8 +36,8 @@ export interface ServedRun extends Run {
 /** The environment variables of one job. */
 export type Variables = Readonly<Record<string, string | undefined>>;
 
-/** Returns the run that has these variables. */
-export function runOf(own: Variables, signal: () => AbortSignal): ServedRun {
+/** Returns the run that has these variables. `report` writes a progress line to its output. */
+export function runOf(own: Variables, signal: () => AbortSignal, report: (line: string) => unknown): ServedRun {
   const suffix = (name: string) => name.replace(/[^a-zA-Z0-9]/gu, "_").toUpperCase();
   const encodings = () => Object.keys(own).flatMap((name) => (name.startsWith("STINT_ENCODING_") && own[name]) || []);
   return {
@@ -62,9 +62,8 @@ export function runOf(own: Variables, signal: () => AbortSignal): ServedRun {
       if (typeof percent !== "number" || typeof message !== "string") {
         throw new TypeError(`progress takes a number and a string, not ${kindOf(percent)} and ${kindOf(message)}`);
       }
-      if (process.env.STINT_LEASE !== own.STINT_LEASE) return;
       const amount = Number.isNaN(percent) ? "-" : Math.floor(Math.min(Math.max(percent, 0), 100));
-      process.stderr.write(`::stint-progress ${amount} ${message.replace(/[\r\n]/g, " ").slice(0, 200)}\n`);
+      report(`::stint-progress ${amount} ${message.replace(/[\r\n]/g, " ").slice(0, 200)}\n`);
     },
   };
 }

@@ -4,6 +4,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { dirname, isAbsolute, join, resolve } from "node:path";
 import { createSecureContext, type SecureContext } from "node:tls";
 import { parse, TomlError } from "smol-toml";
+import { currentJob } from "./current-job.js";
 import { ConfigurationError } from "./errors.js";
 import { TIMEOUT_MS } from "./limits.js";
 import { refuseUnknown } from "./options.js";
@@ -68,8 +69,9 @@ export function resolveSettings(options: ClientOptions): Settings {
   const needsSystem = !caFile && urls.some((url) => url.startsWith("https:"));
   const ca = caFile ? readAuthority(caFile) : needsSystem ? systemAuthorities() : undefined;
   const secureContext = caFile || needsSystem ? createSecureContext({ ca }) : undefined;
-  // A client can outlive a job of a warm process, and each job has its own token.
-  const currentToken = () => (isInJob && options.token === undefined && variable("STINT_TOKEN")) || token;
+  // A client can serve many jobs of a process, and each job has its own token. It depends on the asynchronous context.
+  const usesJobToken = isInJob && options.token === undefined && !options.context;
+  const currentToken = () => (usesJobToken && (currentJob.getStore()?.token() ?? variable("STINT_TOKEN"))) || token;
   // Only calls fail without replicas, because a module may create a client that its jobs never use.
   return { urls: isInJob && needsContext ? [] : urls, token: currentToken, secureContext, serverName, timeoutMs };
 }

@@ -23,7 +23,7 @@ from ._run import serve
 def main() -> int:
     args = parser().parse_args()
     if args.command == "run":
-        if not os.environ.keys() & {"STINT_RESULT", "STINT_DESCRIBE"}:
+        if not os.environ.keys() & {"STINT_RESULT", "STINT_DESCRIBE", "STINT_CONCURRENCY"}:
             parser().error("STINT_RESULT is not set: this command is for workers. To test a function, call it directly")
         if args.application:
             return serve(Application(args.application, args.target.split(",")))

@@ -110,7 +110,8 @@ def application_declarations(
     actions: dict[str, object] = {}
     shared_limits = {}
     for name, each in application_functions(modules).items():
-        function, keys = each.function, {"application": project.name, **each.function.keys}
+        function = each.function
+        keys = {"application": project.name, **concurrency_keys(function, project), **function.keys}
         processes[function.function] = ProcessKeys([*run, each.target], keys)
         parameters = function.signature.declared() | {marker: {"required": False} for marker in function._markers}
         # The cluster accepts undeclared parameters, because callers and workers may be newer than the declaration.
@@ -121,6 +122,16 @@ def application_declarations(
     tables = {"applications": {project.name: application}, "limits": shared_limits, "actions": actions}
     converted = {key: value for key, table in tables.items() if (value := to_toml(table, key))}
     return tomli_w.dumps({"set": set, **file_defaults(), **converted})
+
+
+def concurrency_keys(function: Function[..., Any, Any], project: Project) -> dict[str, object]:
+    """Returns the keys that follow from `concurrency`. Only an `async def` shares its process, which needs no fork."""
+    keys = {**project.defaults, **function.keys}
+    if keys.get("concurrency", 1) == 1:
+        return {}
+    if not inspect.iscoroutinefunction(function.function):
+        return {"concurrency": 1}
+    return {"preload": False, "reuse": keys.get("reuse", 0)}
 
 
 def file_defaults() -> dict[str, object]:

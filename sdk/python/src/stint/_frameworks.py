@@ -5,7 +5,7 @@ import importlib
 import importlib.util
 import os
 import sys
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, nullcontext
 from types import ModuleType
 
 from . import _limits as limits
@@ -61,6 +61,14 @@ def around_job() -> AbstractContextManager[None]:
     from . import django
 
     return django.fresh_connections()
+
+
+def around_shared_job() -> AbstractAsyncContextManager[None]:
+    if not uses_django():
+        return nullcontext()
+    from . import django
+
+    return django.own_connections()
 
 
 def trace_context() -> dict[str, str]:

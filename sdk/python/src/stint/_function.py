@@ -46,6 +46,8 @@ class Function(Submitter[P, R], Generic[P, R, C]):
             raise TypeError(f"{function.__name__}() is a generator, but a job must return a single result")
         if derived := keys.keys() & DERIVED:
             raise TypeError(f"{function.__name__}(): `{min(derived)}` is derived from the function; remove it")
+        if keys.get("concurrency", 1) != 1 and not inspect.iscoroutinefunction(function):
+            raise TypeError(f"{function.__name__}(): only an `async def` can have `concurrency`")
         kinds = retry_on if isinstance(retry_on, tuple | list) else [retry_on]
         if not all(isinstance(each, type) and issubclass(each, BaseException) for each in kinds):
             raise TypeError(f"{function.__name__}(): retry_on takes exception classes, not {retry_on!r}")

@@ -7,7 +7,6 @@ cause finished work to be repeated.
 import contextvars
 import inspect
 import logging
-import os
 import signal
 import time
 from collections.abc import Callable, Iterator, Mapping
@@ -15,7 +14,8 @@ from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, field
 from typing import Any, Self, TypeVar
 
-from ._control import NoRetry, control_of, is_failure, leaves
+from ._control import NoRetry, control_of, directive, is_failure, leaves, truncate
+from ._current import variable
 
 log = logging.getLogger("stint")
 
@@ -69,9 +69,14 @@ class Policy:
     def is_final(self, run: Run, error: BaseException) -> bool:
         """Returns whether a failure ends the job. A SIGTERM before the deadline is a cancellation or a shutdown."""
         is_stopped = isinstance(error, SystemExit) and error.code == 128 + signal.SIGTERM
-        if is_stopped and time.time() < float(os.environ.get("STINT_DEADLINE_MS", "inf")) / 1000 - 1:
+        if is_stopped and time.time() < float(variable("STINT_DEADLINE_MS") or "inf") / 1000 - 1:
             return False
         return not run.retries_left or self.forbids_retry(error)
+
+
+def failure_result(error: BaseException, text: str, policy: Policy | None) -> str:
+    """Returns the result of a failed job: the line that controls its retry, and `text` as its reason."""
+    return directive(NoRetry() if policy and policy.forbids_retry(error) else error) + truncate(text)
 
 
 Hook = TypeVar("Hook", bound=Callable[[Run], object])

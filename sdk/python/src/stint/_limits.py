@@ -132,3 +132,10 @@ PRIORITY_MAX = 100
 RETRIES_MAX = 1000
 ATTEMPTS_MAX = 1000
 GENERATIONS_MAX = 8
+# The output in one message of a shared process, and the result. The worker accepts no more.
+OUTPUT_MESSAGE_BYTES_MAX = 64 << 10
+RESULT_MESSAGE_BYTES_MAX = 64 << 20
+# Output waits for the event loop's next turn only if the last write to the worker is this recent.
+OUTPUT_DELAY = 0.005
+# How long a retired shared process waits for its remaining tasks. Its exit hooks get the rest of the worker's 5 s.
+SHUTDOWN_TIMEOUT = 2.0

@@ -3,7 +3,7 @@
 import os
 from contextlib import suppress
 
-from . import _eager, v0
+from . import _current, _eager, v0
 from . import _limits as limits
 
 
@@ -13,9 +13,12 @@ def progress(percent: float | None = None, message: str = "") -> None:
         raise ValueError(f"percent must be from 0 to 100, got {percent}")
     whole = None if percent is None else int(percent)
     text = " ".join(message.split()).encode(errors="replace")[: limits.PROGRESS_BYTES_MAX].decode(errors="ignore")
+    line = f"::stint-progress {'-' if whole is None else whole} {text}".rstrip().encode() + b"\n"
     if job := _eager.current.get():
         job._record.progress.CopyFrom(v0.Progress(percent=whole, message=text))
-    elif "STINT_JOB_ID" in os.environ and not _eager.active:
+    elif shared := _current.job.get():
+        shared.print("err", line)
+    elif os.environ.get("STINT_JOB_ID") and not _eager.active:
         # The worker takes this line out of the output. The program may have redirected `sys.stderr`.
         with suppress(OSError):
-            os.write(2, f"::stint-progress {'-' if whole is None else whole} {text}".rstrip().encode() + b"\n")
+            os.write(2, line)

@@ -16,12 +16,13 @@ from typing import NoReturn
 
 from . import _frameworks, _hooks
 from . import _limits as limits
-from ._control import EXITED_EARLY, NoRetry, describe, directive, expecting_return, leaves, truncate
+from ._control import EXITED_EARLY, NoRetry, describe, directive, expecting_return, leaves
 from ._forks import Inheritance, flush_logs
 from ._leftovers import Leftovers, prepare_exit
 from ._preload import preload
 from ._program import Application, Program
 from ._settings import Defaults
+from ._shared import route_output, serve_shared
 from ._signals import exit_on_sigterm, print_stacks_on_sigterm
 from ._values import set_variables
 
@@ -29,12 +30,15 @@ from ._values import set_variables
 def serve(target: Program) -> int:
     """Runs the jobs that the worker sends, and returns the exit code of the last."""
     exit_on_sigterm()
-    if isinstance(sys.stdout, io.TextIOWrapper):
+    if is_shared := bool(os.environ.pop("STINT_CONCURRENCY", "")):
+        route_output()
+    elif isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(line_buffering=True)
     show_logging()
-    inheritance, directory = Inheritance(), os.getcwd()
-
     add_to_path(is_first=isinstance(target, Application))
+    if is_shared:
+        return serve_shared(target)
+    inheritance, directory = Inheritance(), os.getcwd()
     is_described = bool(os.environ.pop("STINT_DESCRIBE", ""))
 
     def load() -> bytes:
@@ -217,8 +221,7 @@ def report_failure(error: BaseException, policy: _hooks.Policy | None = None) ->
     """Writes the reason to the output and the result file, and returns the exit code."""
     sys.stderr.write(text := describe(error))
     if result := os.environ.get("STINT_RESULT"):
-        start = directive(NoRetry() if policy and policy.forbids_retry(error) else error)
-        Path(result).write_text(start + truncate(text), encoding="utf-8")
+        Path(result).write_text(_hooks.failure_result(error, text, policy), encoding="utf-8")
     return 1
 
 

@@ -14,6 +14,8 @@ from typing import Any, TypedDict
 
 import grpc
 
+from ._current import variable
+
 # The default addresses: a local replica, and those of `stint dev`.
 DEFAULT_ADDRESSES = "127.0.0.1:7400,127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403"
 # The variable with the file in which the jobs of a test cluster leave warnings for the test.
@@ -77,8 +79,8 @@ def missing_submits(caller: str, action: str) -> str:
 
 def warn_in_test_cluster(action: str) -> None:
     """Reports a submission by a job that has an address but no token, as only the jobs of a test cluster do."""
-    if "STINT_JOB_ID" in os.environ and "STINT_ADDRESS" in os.environ and "STINT_TOKEN" not in os.environ:
-        text = missing_submits(os.environ.get("STINT_ACTION", "this job"), action)
+    if "STINT_JOB_ID" in os.environ and "STINT_ADDRESS" in os.environ and not variable("STINT_TOKEN"):
+        text = missing_submits(variable("STINT_ACTION") or "this job", action)
         print(f"warning: {text}", file=sys.stderr)
         with suppress(KeyError, OSError), open(os.environ[TEST_WARNINGS], "a") as file:
             print(text, file=file)

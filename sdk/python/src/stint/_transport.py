@@ -16,6 +16,7 @@ from typing import Any
 
 import grpc
 
+from . import _current
 from . import _limits as limits
 from ._attempt import Attempt, Reader
 from ._failure import AttemptFailed, classify
@@ -49,7 +50,8 @@ class Transport:
         self.leader = ""
         """The leader's id, from the last response."""
         self._is_blocking = is_blocking
-        self._metadata = authorization(options)
+        self._authorization = authorization(options)
+        self._uses_job_token = options.get("token") is None and not options.get("token_file")
         self._options = list(CHANNEL_OPTIONS.items())
         if name := options.get("server_name"):
             self._options.append(("grpc.default_authority", name))
@@ -58,6 +60,13 @@ class Transport:
         self._calls_by_channel: Counter[object] = Counter()
         self._tasks: set[asyncio.Task[None]] = set()
         self.is_closed = False
+
+    @property
+    def _metadata(self) -> tuple[tuple[str, str], ...]:
+        """The credentials of a call. In a shared process, they are those of the job that makes it."""
+        job = _current.job.get() if self._uses_job_token else None
+        token = job.token() if job else None
+        return (("authorization", f"Bearer {token}"),) if token else self._authorization
 
     def start(self, replica: Replica, path: str, request: bytes, timeout: float) -> Attempt:
         """Sends a unary call. The caller must `end` it."""

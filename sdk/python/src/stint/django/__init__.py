@@ -5,11 +5,11 @@
 
 import json
 import os
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import asynccontextmanager, contextmanager
 
 import django
-from asgiref.sync import SyncToAsync
+from asgiref.sync import SyncToAsync, ThreadSensitiveContext, sync_to_async
 from django import db
 from django.apps import apps
 
@@ -59,6 +59,16 @@ def fresh_connections() -> Iterator[None]:
         yield
     finally:
         call_logging_errors(in_database_threads, close_old_connections)
+
+
+@asynccontextmanager
+async def own_connections() -> AsyncIterator[None]:
+    """Gives a job of a shared process its own thread for queries, and so its own connections, as a request has."""
+    async with ThreadSensitiveContext():
+        try:
+            yield
+        finally:
+            await sync_to_async(call_logging_errors)(db.connections.close_all)
 
 
 def close_old_connections() -> None:
