@@ -39,7 +39,12 @@ fi
 
 # Each canary of a shared process is a subshell. It is short enough to ignore an abort.
 while read -r message; do
-  case $message in '{"abort"'*) continue ;; esac
+  case $message in '{"abort"'*)
+    lease=${message#*:\"}
+    echo "stopping ${lease%%\"*}" >&4
+    continue
+    ;;
+  esac
   (
     for name in JOB_ID LEASE PARAM_NAME PARAM_BEATS SCHEDULED_AT; do
       value=${message#*\""STINT_$name"\":\"}
