@@ -198,7 +198,7 @@ func (c *Client) sharedToken(ctx context.Context) (string, bool) {
 	if _, hasMetadata := metadata.FromOutgoingContext(ctx); hasMetadata || len(c.replicas) == 0 || ctx.Err() != nil {
 		return "", false
 	}
-	return c.replicas[0].token(), true
+	return c.replicas[0].token(ctx), true
 }
 
 // detached has the values of a caller's context, but does not end with it.

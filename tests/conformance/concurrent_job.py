@@ -4,8 +4,8 @@ import asyncio
 import logging
 import os
 import signal
+import time
 import uuid
-from contextlib import suppress
 
 import stint
 
@@ -21,6 +21,12 @@ def farewell(*_: object) -> None:
 
 
 signal.signal(signal.SIGTERM, farewell)
+
+
+def wait_for_file(path: str) -> None:
+    print("waiting")
+    while not os.path.exists(path):
+        time.sleep(0.02)
 
 
 @stint.job
@@ -51,10 +57,7 @@ async def work(mode: str, text: str) -> list[str]:
         print("waiting")
         await asyncio.Event().wait()
     elif mode == "gate":
-        print("waiting")
-        while not os.path.exists(text):
-            with suppress(asyncio.CancelledError):
-                await asyncio.sleep(0.02)
+        await asyncio.get_running_loop().run_in_executor(None, wait_for_file, text)
     elif mode == "fail":
         raise RuntimeError("out of paper")
     elif mode == "exit":

@@ -46,7 +46,9 @@ def serve_shared(behavior: Callable[[Variables], int]) -> None:
 
     environment = dict(os.environ)
     for message in map(json.loads, sys.stdin):
-        if "abort" not in message:
+        if "abort" in message:
+            os.write(0, f"stopping {message['abort']}\n".encode())
+        else:
             Thread(target=run, args=[environment | message]).start()
 
 

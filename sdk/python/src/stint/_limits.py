@@ -137,5 +137,7 @@ OUTPUT_MESSAGE_BYTES_MAX = 64 << 10
 RESULT_MESSAGE_BYTES_MAX = 64 << 20
 # Output waits for the event loop's next turn only if the last write to the worker is this recent.
 OUTPUT_DELAY = 0.005
+# The pause between two checks that the threads and child processes of an aborted job have ended.
+STOPPED_WORK_PAUSE = 0.02
 # How long a retired shared process waits for its remaining tasks. Its exit hooks get the rest of the worker's 5 s.
 SHUTDOWN_TIMEOUT = 2.0
