@@ -25,6 +25,7 @@ from cluster import IDS, ROOT, TIMEOUT, Cluster, equal, raises, running_cluster
 from drivers import Driver, Failed, running_driver
 from proxy import Proxy, endless_handshakes
 from replies import ENCODED, RESULTS
+from tenants import follow_tenants_guide
 
 from stint import Client, rpc, v0
 
@@ -385,6 +386,9 @@ def deploy_guides(cluster: Cluster, programs: Path) -> None:
                 time.sleep(0.1)
             client.cancel(id)
             client.apply('set = "shop"', prune=True)
+        node = commands["typescript"][0]
+        deploy, send = [node, "service.js", "deploy"], [node, "send.js"]
+        follow_tenants_guide(cluster, client, programs / "typescript", deploy, send)
 
 
 def check_versions(client: Client, name: str, submitted: v0.Job) -> None:

@@ -244,10 +244,8 @@ BUGS: list[tuple[str, str, list[tuple[str, str, str]]]] = [
     ("items that fail at once escape the budget", FAILURES, []),
     ("the lists of fan-outs take any amount of memory", FAILURES, []),
     ("steps wait for each other's memory", FAILURES, []),
-    ("a job that is parked during its claim escapes its key", FAILURES, [
-        ("core/src/state/queue.rs",
-         "selected.\n                if job.holds_slot() {",
-         "selected.\n                if job.holds_slot() && !SABOTAGED {"),
+    ("a key keeps its turn after a start", "state keys_keep_their_limits", [
+        ("core/src/state/queue/keys.rs", "if keys.peek().is_none() {", "if keys.peek().is_none() && !SABOTAGED {"),
     ]),
     ("each missed tick cancels the replaced runs again", FAILURES, [
         ("core/src/change/period.rs", "if !is_canceled ||", "if SABOTAGED || !is_canceled ||"),

@@ -276,6 +276,8 @@ class Company:
             for name in SHARED_ACTIONS:
                 declarations["actions"][name].pop("prefetch", None)
                 declarations["actions"][name]["concurrency"] = 8
+            keys = {"concurrency_key": "{param:piece}", "rate_per_key": "100/s", "ordered": True}
+            declarations["actions"]["charge"] |= keys
         for action in declarations["actions"].values():
             for table in (action, *action.get("steps", {}).values()):
                 if behavior := table.pop("behavior", ""):

@@ -22,6 +22,8 @@ pub enum RetryControl {
     RetryAfter(Duration),
     /// The same job runs again after this delay, and keeps its retries.
     Snooze(Duration),
+    /// Like `RetryAfter`, and no job with the same concurrency key starts during the delay.
+    HoldKey(Duration),
 }
 
 impl RetryControl {
@@ -39,6 +41,7 @@ impl RetryControl {
         let directive = match self {
             Self::NoRetry => "no-retry".to_owned(),
             Self::RetryAfter(delay) => format!("retry-after {}ms", delay.as_millis()),
+            Self::HoldKey(delay) => format!("retry-after {}ms hold-key", delay.as_millis()),
             Self::Snooze(delay) => format!("snooze {}ms", delay.as_millis()),
         };
         fs::write(file, format!("::stint-{directive}\n{reason}")).map(|()| ExitCode::FAILURE)

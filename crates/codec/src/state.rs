@@ -54,6 +54,7 @@ header! {
     secret_key,
     secrets_revision,
     overtakes,
+    last_turn,
 }
 
 record! {
@@ -174,6 +175,7 @@ impl Restored {
         extend(&mut parts.rules, chunk.rules)?;
         extend(&mut parts.retained, chunk.retained_rules)?;
         extend(&mut parts.buckets, chunk.buckets)?;
+        extend(&mut parts.keys, chunk.keys)?;
         extend(&mut parts.healths, chunk.healths)?;
         extend(&mut parts.storms, chunk.storms)?;
         extend(&mut parts.teams, chunk.teams)?;
@@ -289,6 +291,7 @@ pub fn encode_chunks(parts: Parts) -> impl Iterator<Item = Vec<u8>> + Send {
         section(parts.identities, |chunk| &mut chunk.identities),
         section(parts.loans, |chunk| &mut chunk.loans),
         section(parts.reservations, |chunk| &mut chunk.reservations),
+        section(parts.keys, |chunk| &mut chunk.keys),
         section(parts.member_roles, |chunk| &mut chunk.member_roles),
         section(parts.former_hosts, |chunk| &mut chunk.former_hosts),
     ];

@@ -96,7 +96,7 @@ impl Bench {
 
     fn limit_per_customer(&mut self, max_running: u32) {
         let key = vec![KeyPart::Parameter("customer".to_owned())];
-        let per_key = NonZeroU32::new(max_running).map(|max_running| PerKey { key, max_running });
+        let per_key = NonZeroU32::new(max_running).map(|max_running| PerKey::new(key, max_running));
         let rule = Rule::Limits("noop".into(), ActionLimits { per_key, ..Default::default() });
         self.declare("", vec![DeclaredChange::PutRule(Box::new(rule))]);
     }

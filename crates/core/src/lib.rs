@@ -58,6 +58,7 @@ mod state;
 
 pub use record::*;
 pub use state::{
-    CronKinds, Dedications, Filter, Identities, ListKey, Order, Outline, Parts, RetainedRule, Scan,
-    Shared, State, StoredFilter, Stuck, TeamUsage, WaitReason, Waits, invariant,
+    CronKinds, Dedications, Filter, Identities, KeyBacklog, ListKey, Order, Outline, Parts,
+    RetainedRule, Scan, Shared, State, StoredFilter, Stuck, TeamUsage, WaitReason, Waits,
+    invariant,
 };

@@ -170,7 +170,9 @@ pub use stats::{FinishedRun, Histogram, Percentiles, Period, Stats};
 pub use status::Status;
 pub use submission::{NewJobExtra, TraceContext};
 pub use team::{GRANTS_MAX, Grants, TEAM_MEMBERS_MAX, TEAMS_MAX, Team, TeamAccount};
-pub use throttle::{ActionLimits, Bucket, KeyPart, Limit, PerKey, Rate};
+pub use throttle::{
+    ActionLimits, Bucket, KeyPart, KeyRecord, KeyRecords, KeyWait, Limit, PerKey, Rate,
+};
 pub use time::{ParseTimeoutError, Span, Timeout, Timestamp};
 pub use token::{FIRST_USER, NewToken, RUN_TOKEN_PREFIX, Role, Token, TokenHash};
 pub use usage::{Progress, ReportedProgress, Usage};
@@ -181,4 +183,6 @@ pub use workflow::{
     Adopted, ForEach, Repairs, Resume, Step, StepError, StepKind, Template, WaitBy, When, Workflow,
     encoding_of_list, is_encoding,
 };
-pub(crate) use workflow::{BoundTemplate, JsonReader, Scope, Selection, digest, items_of};
+pub(crate) use workflow::{
+    BoundTemplate, JsonReader, Scope, Selection, digest, items_of, json_field,
+};

@@ -110,6 +110,7 @@ pub use dedication::Dedications;
 pub use identities::{Identities, StoredFilter};
 pub use parts::{Outline, Parts};
 pub use query::{Filter, ListKey, Order, Scan};
+pub use queue::KeyBacklog;
 pub use retained::RetainedRule;
 pub use shared::Shared;
 pub use stalled::Stuck;
@@ -218,7 +219,7 @@ impl State {
         all.into_iter()
             .chain(of_workers)
             .chain(of_flows)
-            .chain([backfill, self.maintenances.deadline])
+            .chain([backfill, self.maintenances.deadline, self.queue.keys.next_timer()])
             .chain(self.reservations().map(|it| Some(it.until)))
             .flatten()
             .min()
@@ -244,6 +245,9 @@ impl State {
         if job.hold().is_some() {
             return false;
         }
+        if job.has_begun() {
+            self.queue.keep_order(job, true);
+        }
         let is_due = key <= self.due_cursor;
         if is_due {
             self.queue.insert(job);
@@ -261,6 +265,13 @@ impl State {
         let was_in =
             job.hold().is_some() || self.later.remove(&ListKey::due(job)) || self.queue.remove(job);
         assert!(was_in, "job {} is claimable ({}) but not queued", job.id, job.status);
+        self.queue.keep_order(job, false);
+    }
+
+    /// Counts a start against the rates of the job's limits and keys.
+    pub(crate) fn count_start(&mut self, job: &Job) {
+        self.limiters.count_start(&job.spec.action, self.now);
+        self.queue.count_start(job, self.now);
     }
 
     /// Returns the job if this worker holds this lease on it in this epoch.
@@ -352,6 +363,7 @@ impl State {
         let (holder, process) = (teams::lease_holder(slot), ProcessId::of(slot));
         let (had_key, hold_key) = (slot.held_key().is_some(), HoldKey::of(slot));
         let (series_key, had_lease) = (SeriesKey::of(slot), slot.lease().is_some());
+        let kept_order = slot.keeps_order();
         f(Arc::make_mut(slot));
         let job = Arc::clone(slot);
         if had_key != job.held_key().is_some() {
@@ -377,11 +389,9 @@ impl State {
         if had_run != job.holds_slot() {
             self.limiters.count_run(&job.spec.action, !had_run);
             self.teams.count_slots(&self.limiters, &job);
+            self.queue.count_run(&job, !had_run);
             if had_run {
-                self.queue.end_run(&job);
                 self.queue.candidates.release(self.limiters.of(&job.spec.action));
-            } else if series_key.is_some() || hold_key.is_some() {
-                self.queue.inherit_slot(&job);
             }
         }
         match (was_claimable, job.is_claimable()) {
@@ -390,6 +400,9 @@ impl State {
                 self.enqueue(&job);
             }
             (true, true) | (false, false) => {}
+        }
+        if kept_order || job.keeps_order() {
+            self.queue.keep_order(&job, job.keeps_order());
         }
         Some(job)
     }

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use stint_core::{AttemptEnd, Job, WaitReason};
+use stint_core::{AttemptEnd, Job, KeyWait, WaitReason};
 
 /// Returns the API name of an attempt's outcome.
 pub(crate) const fn name(end: &AttemptEnd) -> &'static str {
@@ -71,8 +71,8 @@ pub(crate) const fn wait(reason: &WaitReason) -> &'static str {
         WaitReason::Paused(_) => "paused",
         WaitReason::Maintenance(_) => "maintenance",
         WaitReason::Limit { .. } | WaitReason::Memory | WaitReason::Team(_) => "limit",
+        WaitReason::Rate { .. } | WaitReason::Key { wait: KeyWait::Rate(_), .. } => "rate",
         WaitReason::Key { .. } => "concurrency_key",
-        WaitReason::Rate { .. } => "rate",
         WaitReason::Label { .. } => "label",
         WaitReason::Worker { .. } => "worker",
         WaitReason::Soon => "soon",

@@ -306,8 +306,8 @@ fn wait_detail(cause: &WaitReason) -> v0::WaitDetail {
         WaitReason::Limit { of, max_running } => {
             v0::WaitDetail { max_running: Some(*max_running), ..with_limit(of, detail) }
         }
-        WaitReason::Key { key, max_running } => {
-            v0::WaitDetail { key: key.clone(), max_running: Some(*max_running), ..detail }
+        WaitReason::Key { of, key, wait } => {
+            queue::key_wait(wait, v0::WaitDetail { key: key.clone(), ..with_limit(of, detail) })
         }
         WaitReason::Rate { of, until } => {
             v0::WaitDetail { until: Some(timestamp(*until)), ..with_limit(of, detail) }

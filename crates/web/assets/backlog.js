@@ -1,8 +1,8 @@
 // Describes the backlog of a queue, for the page of the queues and that of an action.
 
-import { h, keyed } from "./dom.js";
+import { h, header, keyed, region } from "./dom.js";
 import { get, query } from "./api.js";
-import { counted, span } from "./format.js";
+import { counted, number, span } from "./format.js";
 import { plain } from "./messages.js";
 import { ago } from "./time.js";
 import { LOOK_MS, follow } from "./watch.js";
@@ -10,7 +10,8 @@ import { LOOK_MS, follow } from "./watch.js";
 /**
  * @typedef {{action: string, due: number, running: number, scheduled: number, unresolved: number, oldestDue?: string,
  *   arrivalsPerMinute: number, completionsPerMinute: number, limitedBy?: string, emptyInSeconds?: number,
- *   paused: boolean, pausedAt?: string, pausedBy?: string, pauseReason?: string, maintenance?: import("./maintenance.js").Hold}} Queue
+ *   paused: boolean, pausedAt?: string, pausedBy?: string, pauseReason?: string, maintenance?: import("./maintenance.js").Hold,
+ *   keys?: {key: string, due: number, running: number, limitedBy: string}[]}} Queue
  */
 
 // A job that has waited less is about to start, and the notice would only flicker.
@@ -45,10 +46,14 @@ export function backlogNotice(action) {
   const draw = (it) => h("div",
     it.due > 0 && h("p", h("a", { href: `/queues${query({ text: action })}`, "data-name": "queue" }, h("b", counted(it.due, "job is waiting", "jobs are waiting"))),
       ", the oldest for ", ago(it.oldestDue), `: ${plain(it.limitedBy)}`, it.emptyInSeconds === undefined ? ` (${emptyIn(it)}).` : `. The queue will be empty in about ${emptyIn(it)}.`),
+    it.keys && region("div.scroll", "Largest backlogs by key", h("table",
+      h("thead", h("tr", ["Key", "Waiting", "Running", "Limited by"].map(header))),
+      h("tbody", it.keys.map(({ key, due, running, limitedBy }) =>
+        h("tr", h("td", key || h("span.aside", "empty")), h("td", number(due)), h("td", number(running)), h("td", plain(limitedBy))))))),
     it.unresolved > 0 && h("p", h("a", { href: unresolvedJobs(it), "data-name": "unresolved" }, h("b", counted(it.unresolved, "failed job is unresolved", "failed jobs are unresolved")))));
   follow(["jobs", "queues"], async () => {
     /** @type {Queue[]} */
-    const all = (await get("/queues")).queues;
+    const all = (await get("/queues", { action })).queues;
     const shown = all.filter((it) => it.action === action && (isWaiting(it) || it.unresolved > 0));
     element.hidden = shown.length === 0;
     keyed(element, shown, () => action, draw);

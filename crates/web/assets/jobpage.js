@@ -114,9 +114,9 @@ function headline(it) {
 function awaited(it, { kind, jobIDs = [], until, limit, where, action }) {
   if (kind === "wait_for") return [": ", h("a", { href: `/jobs${query({ action })}` }, "view its jobs"), until && [", times out at ", time(until)]];
   if (kind === "label") return [": ", selector(where)];
-  if (kind === "rate") return ["; the next job may start at ", time(until)];
+  if (kind === "rate" || (kind === "concurrency_key" && until)) return ["; the next job may start at ", time(until)];
   // The jobs of any action may hold a limit that has a name.
-  if (kind === "limit" || kind === "concurrency_key") return [": ", h("a", { href: `/jobs${query({ action: limit ? "" : it.action, status: "running,cancel_request" })}` }, "view running jobs")];
+  if (kind === "limit" || (kind === "concurrency_key" && jobIDs.length === 0)) return [": ", h("a", { href: `/jobs${query({ action: limit ? "" : it.action, status: "running,cancel_request" })}` }, "view running jobs")];
   return jobIDs.length > 0 && [": ", jobIDs.map((other) => [jobLink(other, [it.id, ...jobIDs]), " "])];
 }
 

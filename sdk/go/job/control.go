@@ -17,6 +17,11 @@ func RetryAfter(delay time.Duration, cause error) error {
 	return &control{"retry-after " + delayText(delay), cause}
 }
 
+// RetryAfterHoldingKey is like RetryAfter, and no job with the same concurrency key starts during the delay.
+func RetryAfterHoldingKey(delay time.Duration, cause error) error {
+	return &control{"retry-after " + delayText(delay) + " hold-key", cause}
+}
+
 // Snooze returns an error that runs the same job again after delay. This is no failure, and uses no retry.
 func Snooze(delay time.Duration) error {
 	return &control{"snooze " + delayText(delay), nil}

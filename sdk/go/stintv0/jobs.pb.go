@@ -1000,20 +1000,20 @@ type WaitDetail struct {
 	// One of not_due, no_worker_offers, no_worker_has, capacity_in_use, draining, saturated, paused, limit,
 	// concurrency_key, rate, label, worker, after, approval, wait_for, maintenance or soon.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
-	// For no_worker_offers and paused, the action. For limit and rate, the action if the limit is its own.
+	// For no_worker_offers and paused, the action. For limit, rate and concurrency_key, the action if the limit is its own.
 	Action string `protobuf:"bytes,2,opt,name=action,proto3" json:"action,omitempty"`
 	// For no_worker_has and capacity_in_use, the capacity that the job requires.
 	CapacityMap *CapacityMap `protobuf:"bytes,3,opt,name=capacity_map,json=capacityMap,proto3,oneof" json:"capacity_map,omitempty"`
-	// For capacity_in_use, the first few jobs that hold the capacity.
+	// For capacity_in_use, the first few jobs that hold the capacity. For an ordered concurrency_key, the job that is first.
 	JobIds []string `protobuf:"bytes,4,rep,name=job_ids,json=jobIDs,proto3" json:"job_ids,omitempty"`
 	// For draining and saturated, the first few workers that could run the job. For worker, the one that the
 	// job is pinned to.
 	WorkerIds []string `protobuf:"bytes,5,rep,name=worker_ids,json=workerIDs,proto3" json:"worker_ids,omitempty"`
-	// For not_due, when the job is due. For rate, when the next job may start.
+	// For not_due, when the job is due. For rate and a held concurrency_key, when the next job may start.
 	Until *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=until,proto3,oneof" json:"until,omitempty"`
-	// For limit and rate, the name of the limit if it is a shared one.
+	// For limit, rate and concurrency_key, the name of the limit if it is a shared one.
 	Limit string `protobuf:"bytes,7,opt,name=limit,proto3" json:"limit,omitempty"`
-	// For concurrency_key, the job's key.
+	// For concurrency_key and the rate of a key, the job's key.
 	Key string `protobuf:"bytes,8,opt,name=key,proto3" json:"key,omitempty"`
 	// For limit and concurrency_key, the number of jobs that may run at once.
 	MaxRunning *uint32 `protobuf:"varint,9,opt,name=max_running,json=maxRunning,proto3,oneof" json:"max_running,omitempty"`
@@ -1426,8 +1426,8 @@ type ListJobsRequest struct {
 	EndedUntil *timestamppb.Timestamp `protobuf:"bytes,44,opt,name=ended_until,json=endedUntil,proto3" json:"ended_until,omitempty"`
 	// Only jobs created by the cron with this id. Empty or `any` matches all.
 	Cron string `protobuf:"bytes,45,opt,name=cron,proto3" json:"cron,omitempty"`
-	// Only jobs with these parameters. `a=1` or `a=1 b=2` matches whole names and values, and any other text matches a
-	// part of them. Case is ignored.
+	// Only jobs with these parameters. `a=1` or `a=1 b=2` matches whole names and values, `a.b=1` the field `b` of a
+	// parameter in JSON, and any other text a part of them. Case counts only in a field.
 	Text string `protobuf:"bytes,46,opt,name=text,proto3" json:"text,omitempty"`
 	// Only jobs of this priority.
 	Priority *uint32 `protobuf:"varint,47,opt,name=priority,proto3,oneof" json:"priority,omitempty"`

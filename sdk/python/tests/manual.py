@@ -9,6 +9,7 @@ from datetime import UTC, datetime, timedelta
 
 from cluster import IDS, ROOT, Cluster, equal
 from functions import declare
+from tenants import follow_tenants_guide
 
 import stint
 from stint import Client
@@ -51,6 +52,16 @@ def documented_application_runs(cluster: Cluster, client: Client) -> None:
     client.apply('set = "orders"', prune=True)
 
 
+def documented_tenants_take_turns(cluster: Cluster, client: Client) -> None:
+    work = cluster.work / "tenants"
+    (work / "hooks").mkdir(parents=True)
+    for program in blocks("tenants.md", "python"):
+        (work / program.partition("\n")[0].removeprefix("# ")).write_text(program)
+    (work / "stint").symlink_to(os.path.dirname(stint.__file__))
+    (work / "pyproject.toml").write_text(blocks("application.md", "toml")[0].replace("orders", "hooks"))
+    follow_tenants_guide(cluster, client, work, [sys.executable, "-m", "stint", "deploy"], [sys.executable, "send.py"])
+
+
 def celery_table_holds(cluster: Cluster, client: Client) -> None:
     page = (ROOT / "docs/guides/from-celery.md").read_text()
     sections = {section.partition("\n")[0]: section for section in page.split("\n## ")}
@@ -89,6 +100,7 @@ def plain_grpcio_fails_over_from_a_dead_replica(cluster: Cluster, client: Client
 TESTS = [
     documented_examples_run,
     documented_application_runs,
+    documented_tenants_take_turns,
     celery_table_holds,
     plain_grpcio_fails_over_from_a_dead_replica,
 ]

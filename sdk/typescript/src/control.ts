@@ -21,10 +21,19 @@ export class NoRetry extends RetryControl {
   }
 }
 
+interface RetryAfterOptions {
+  /** Keeps all jobs with the same concurrency key from starting during the delay. */
+  holdKey?: boolean;
+  cause?: unknown;
+}
+
 /** Fails the job. Its retry, if one is left, is due after `delay` instead of the backoff. */
 export class RetryAfter extends RetryControl {
-  constructor(delay: Duration, message?: string, options?: { cause?: unknown }) {
-    super(`retry-after ${delayText(delay)}`, message, options);
+  constructor(delay: Duration, options?: RetryAfterOptions);
+  constructor(delay: Duration, message?: string, options?: RetryAfterOptions);
+  constructor(delay: Duration, second?: string | RetryAfterOptions, third?: RetryAfterOptions) {
+    const [message, options] = typeof second === "object" ? [undefined, second] : [second, third];
+    super(`retry-after ${delayText(delay)}${options?.holdKey ? " hold-key" : ""}`, message, options);
   }
 }
 

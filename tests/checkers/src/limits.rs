@@ -15,6 +15,8 @@ pub struct Limits {
     running: Vec<Arc<Job>>,
     /// Start times in milliseconds since the rule's rate last changed.
     starts: BTreeMap<RuleKey, Vec<u64>>,
+    /// The same for each concurrency key, since the key or its rate last changed.
+    key_starts: BTreeMap<(RuleKey, String), Vec<u64>>,
     now_ms: u64,
 }
 
@@ -54,7 +56,9 @@ impl Limits {
     pub fn check_entry(&mut self, entry: &Entry, report: Reporter<'_>) {
         let rules = entry.rules.iter().filter_map(|declared| {
             let limits = match &declared.rule {
-                Rule::Pool(_, own) => ActionLimits { own: *own, ..ActionLimits::default() },
+                Rule::Pool(_, own, per_key) => {
+                    ActionLimits { own: *own, per_key: per_key.clone(), ..ActionLimits::default() }
+                }
                 Rule::Limits(_, limits) => limits.clone(),
                 _ => return None,
             };
@@ -64,6 +68,14 @@ impl Limits {
         let rate = |limits: &ActionLimits| limits.own.rate;
         self.starts.retain(|rule_key, _| {
             previous.get(rule_key).map(rate) == self.rules.get(rule_key).map(rate)
+        });
+        let of_key = |it: &ActionLimits| it.per_key.clone().map(|it| (it.key, it.rate));
+        self.key_starts.retain(|(rule_key, _), _| {
+            previous.get(rule_key).map(of_key) == self.rules.get(rule_key).map(of_key)
+                && self
+                    .rules
+                    .values()
+                    .any(|it| !matches!(rule_key, RuleKey::Pool(name) if !it.uses.contains(name)))
         });
         self.running.retain(|job| {
             entry.leases.iter().any(|held_lease| Some(held_lease.lease) == job.lease())
@@ -106,7 +118,7 @@ impl Limits {
             if max_running.is_some_and(|max| is_full(max.get(), &shares_rule)) {
                 return Some(format!("max_running of {rule_key}"));
             }
-            if rate.is_some_and(|rate| self.exceeds_rate(&rule_key, rate)) {
+            if rate.is_some_and(|rate| self.exceeds_rate(self.starts.get(&rule_key), rate)) {
                 return Some(format!("the rate of {rule_key}"));
             }
             let Some(per_key) = per_key else { continue };
@@ -115,6 +127,10 @@ impl Limits {
                 shares_rule(other) && key(other) == key(job)
             }) {
                 return Some(format!("max_running_per_key of {rule_key}"));
+            }
+            let starts = self.key_starts.get(&(rule_key.clone(), key(job)));
+            if per_key.rate.is_some_and(|rate| self.exceeds_rate(starts, rate)) {
+                return Some(format!("rate_per_key of {rule_key}"));
             }
         }
         None
@@ -140,6 +156,10 @@ impl Limits {
     fn start(&mut self, job: &Arc<Job>) {
         self.running.push(Arc::clone(job));
         for rule_key in self.rules_for(job) {
+            if let Some(per_key) = self.rules.get(&rule_key).and_then(|it| it.per_key.as_ref()) {
+                let key = per_key.pieces(job.spec.parameters.as_ref()).collect();
+                self.key_starts.entry((rule_key.clone(), key)).or_default().push(self.now_ms);
+            }
             self.starts.entry(rule_key).or_default().push(self.now_ms);
         }
     }
@@ -152,15 +172,12 @@ impl Limits {
     }
 
     /// Returns whether another start would exceed the rate, measured from any earlier start.
-    fn exceeds_rate(&self, rule_key: &RuleKey, rate: Rate) -> bool {
-        self.starts.get(rule_key).into_iter().flatten().rev().zip(2_u128..).any(
-            |(since_ms, starts)| {
-                let elapsed_ms = u128::from(self.now_ms - since_ms);
-                let earned =
-                    elapsed_ms * u128::from(rate.count.get()) / u128::from(rate.per.as_ms());
-                starts > u128::from(rate.burst()) + earned
-            },
-        )
+    fn exceeds_rate(&self, starts: Option<&Vec<u64>>, rate: Rate) -> bool {
+        starts.into_iter().flatten().rev().zip(2_u128..).any(|(since_ms, starts)| {
+            let elapsed_ms = u128::from(self.now_ms - since_ms);
+            let earned = elapsed_ms * u128::from(rate.count.get()) / u128::from(rate.per.as_ms());
+            starts > u128::from(rate.burst()) + earned
+        })
     }
 }
 

@@ -40,7 +40,7 @@ kinds! {
     }
     claim: ClaimScope { Any Exempt }
     disconnect: Disconnect { Reconnect Expire ConfirmOff }
-    exit: ExitCause { Own AskedToWait Canceled Deadline Shutdown LeaseLost CouldNotStart NoRetry RetryAfter Snooze BadResult Unstarted Interrupted }
+    exit: ExitCause { Own AskedToWait Canceled Deadline Shutdown LeaseLost CouldNotStart NoRetry RetryAfter HoldKey Snooze BadResult Unstarted Interrupted }
     members: MembersChange { Invite Join Remove Lead RevokeInvitation RotateAuthority Assign Forget }
     remote_workers: RemoteWorkersChange { Invite Admit Enroll Revoke Readmit }
     report: Report { Start Success Failure }

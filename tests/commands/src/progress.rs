@@ -36,6 +36,8 @@ const NOTICED_MS: u64 = 5_000;
 enum Scarce {
     Limit,
     Key,
+    /// An ordered key that spans actions.
+    SharedKey,
     Capacity,
     RunSlots,
     /// Both a limit and capacity, which jobs can take in opposite orders.
@@ -100,10 +102,12 @@ fn the_rules_find_the_faults_of_level_9() {
 
 impl World {
     fn new(seed: u64, level: Level) -> Self {
-        use Scarce::{Both, Capacity, Key, Limit, RunSlots, Services};
+        use Scarce::{Both, Capacity, Key, Limit, RunSlots, Services, SharedKey};
         let mut rng = Rng::new(seed);
         let scarce = *rng.one_of(&[Limit, Key, Capacity, RunSlots, Both, Services]);
         let slots = *rng.one_of(&[1, 2, 3]);
+        let is_shared = scarce == Key && level.supports(Feature::KeyTurns) && rng.one_in(2);
+        let (scarce, slots) = if is_shared { (SharedKey, 1) } else { (scarce, slots) };
         let runs_max = if scarce == RunSlots { *rng.one_of(&[1, 2, 3]) } else { 1_000 };
         let (depths, running, woken) = Default::default();
         let (state, now, changed_at) = (State::default(), HOUR_MS, HOUR_MS);
@@ -135,13 +139,17 @@ impl World {
     /// Declares a limit that all actions but the first use, and with keys one for the second action instead.
     fn declare_limits(&mut self) {
         let max_running = u32::try_from(self.slots).ok().and_then(NonZeroU32::new);
-        let mut rules = vec![Rule::Pool("db".to_owned(), Limit { max_running, rate: None })];
+        let mut rules = vec![Rule::Pool("db".to_owned(), Limit { max_running, rate: None }, None)];
+        if self.scarce == Scarce::SharedKey {
+            let per_key = PerKey { is_ordered: true, ..PerKey::new(Vec::new(), NonZeroU32::MIN) };
+            rules = vec![Rule::Pool("db".to_owned(), Limit::default(), Some(per_key))];
+        }
         if self.has_limit() {
             let limits = ActionLimits { uses: ["db".to_owned()].into(), ..ActionLimits::default() };
             rules.extend(ACTIONS[1..].iter().map(|it| Rule::Limits((*it).into(), limits.clone())));
         } else if self.scarce == Scarce::Key {
             let key = vec![KeyPart::Text("all".to_owned())];
-            let per_key = max_running.map(|max_running| PerKey { key, max_running });
+            let per_key = max_running.map(|max_running| PerKey::new(key, max_running));
             rules.push(Rule::Limits(
                 "b".into(),
                 ActionLimits { per_key, ..ActionLimits::default() },
@@ -358,7 +366,7 @@ impl World {
     }
 
     fn has_limit(&self) -> bool {
-        matches!(self.scarce, Scarce::Limit | Scarce::Both)
+        matches!(self.scarce, Scarce::Limit | Scarce::SharedKey | Scarce::Both)
     }
 
     fn has_capacity(&self) -> bool {

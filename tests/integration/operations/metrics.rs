@@ -137,7 +137,8 @@ fn queue_age_and_lost_runs_are_reported() {
     let at = std::time::SystemTime::try_from(at.parse::<Timestamp>().expect("invalid time"));
     let age = wait_for("the age of the queue", || {
         let pages = pages(&cluster);
-        let all = pages.iter().map(|page| page.get("stint_jobs_due{action=\"sleep\"}").copied());
+        let names = ["stint_jobs_due{action=\"sleep\"}", "stint_jobs_startable{action=\"sleep\"}"];
+        let all = pages.iter().flat_map(|page| names.map(|name| page.get(name).copied()));
         let ages = pages.iter().map(|page| page["stint_jobs_due_age_seconds{action=\"sleep\"}"]);
         let age = ages.fold(f64::INFINITY, f64::min);
         let is_reported = all.clone().all(|count| count == Some(1.0)) && age > 0.0;

@@ -1,5 +1,6 @@
 //! `stint queue`.
 
+use stint_client::{Code, Error};
 use stint_console::args::queue::Command;
 use stint_console::exit::Exit;
 
@@ -8,7 +9,16 @@ use crate::print::{note, plain, shell_word};
 
 pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exit> {
     match command {
-        Command::List => {
+        Command::List { action: Some(action) } => {
+            let queue = caller.client.queue(&action).await?.ok_or_else(|| Error::Refused {
+                code: Code::NoSuchAction,
+                message: format!("action {action:?}: no such action or queue"),
+                endpoint: String::new(),
+                is_repetition: false,
+            })?;
+            caller.printer.queues(&[queue])?;
+        }
+        Command::List { action: None } => {
             let queues = caller.client.list_queues().await?;
             caller.printer.queues(&queues)?;
         }

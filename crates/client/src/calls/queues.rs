@@ -2,7 +2,7 @@
 
 use stint_proto::v0;
 
-use crate::calls::rpc::{all_pages, change};
+use crate::calls::rpc::{all_pages, change, rpc};
 use crate::client::Client;
 use crate::error::Error;
 
@@ -19,6 +19,23 @@ impl Client {
     /// ```
     pub async fn list_queues(&self) -> Result<Vec<v0::Queue>, Error> {
         all_pages!(self, QueuesClient.list_queues(ListQueuesRequest), queues)
+    }
+
+    /// Returns the queue of one action, with the concurrency keys that have the largest backlogs. Returns `None` if the
+    /// cluster does not know the action.
+    ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
+    /// for key in client.queue("scan").await?.into_iter().flat_map(|queue| queue.keys) {
+    ///     println!("{}: {} due", key.key, key.due);
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn queue(&self, action: &str) -> Result<Option<v0::Queue>, Error> {
+        let request = v0::ListQueuesRequest { action: action.to_owned(), after: String::new() };
+        let queues = self.call(rpc!(QueuesClient.list_queues(request))).await?.queues;
+        Ok(queues.into_iter().find(|queue| queue.action == action))
     }
 
     /// Stops workers from claiming an action's jobs. Running jobs continue. The reason is shown to other

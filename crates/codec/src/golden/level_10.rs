@@ -12,6 +12,19 @@ fn stored_waits_match_the_golden_file() {
 }
 
 #[test]
+fn keys_match_the_golden_file() {
+    let mut encoded =
+        of_level(Level::new(10), samples::waiting::key_commands(), &samples::waiting::key_parts());
+    // Older replicas must be able to apply this one.
+    encoded.extend(
+        of_level(Level::FLOOR, samples::waiting::hold_key(), &samples::waiting::key_parts())
+            .into_iter()
+            .take(1),
+    );
+    assert_golden(include_str!("../../tests/golden/keys.hex"), &encoded);
+}
+
+#[test]
 fn holds_values_and_periods_match_the_golden_file() {
     let encoded = of_level(Level::new(10), samples::work::commands(), &samples::work::parts());
     assert_golden(include_str!("../../tests/golden/work.hex"), &encoded);

@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::num::NonZeroU32;
 
 use stint_core::{
-    ActionLimits, Alerts, Bucket, ClusterAlerts, DeclaredRule, KeyPart, Limit, Notifier, Notify,
-    Occasion, PerKey, Quota, Rate, RetainedRule, Rule, RuleKey, Span, Subject, Team, TeamAccount,
+    ActionLimits, Alerts, Bucket, ClusterAlerts, DeclaredRule, KeyPart, KeyRecord, KeyRecords,
+    Limit, Notifier, Notify, Occasion, PerKey, Quota, Rate, RetainedRule, Rule, RuleKey, Span,
+    Subject, Team, TeamAccount,
 };
 use stint_proto::log::v1 as pb;
 
@@ -17,7 +18,9 @@ record! {
     Notifier => Notifier { action, parameters, storm_max, storm_within: storm_within_ms }
     Limit => Limit { max_running, rate: (rate_count, rate_per_ms, burst) }
     ActionLimits => Rule { own: limit, per_key, uses, prefetch }
-    PerKey => PerKey { key, max_running }
+    PerKey => PerKey { key, max_running, rate: (rate_count, rate_per_ms, burst), is_ordered }
+    KeyRecords => KeyRecords { of, keys }
+    KeyRecord => KeyRecord { number, turn, full_at_us, opens_at: opens_at_ms, held_until: held_until_ms }
     Notify => Rule { notifiers: notify, after: notify_after }
     Alerts => Rule {
         notify as Notify { notifiers: notify, after: notify_after },
@@ -73,7 +76,9 @@ impl Convert<pb::Rule> for Rule {
         let empty = pb::Rule::default();
         let body = match self {
             Self::Notifier(_, notifier) => pb::Rule { notifier: Some(notifier.to_wire()), ..empty },
-            Self::Pool(_, limit) => pb::Rule { limit: limit.to_wire(), ..empty },
+            Self::Pool(_, limit, per_key) => {
+                pb::Rule { limit: limit.to_wire(), per_key: per_key.to_wire(), ..empty }
+            }
             Self::Default(_, notify) => notify.to_wire(),
             Self::Limits(_, limits) => limits.to_wire(),
             Self::Alerts(_, alerts) => alerts.to_wire(),
@@ -93,7 +98,9 @@ impl Convert<pb::Rule> for Rule {
         let notify = Notify { notifiers, after: from_wire(wire.notify_after)? };
         Ok(match from_wire(wire.key.take())? {
             RuleKey::Notifier(name) => Self::Notifier(name, or_default(wire.notifier)?),
-            RuleKey::Pool(name) => Self::Pool(name, from_wire(wire.limit)?),
+            RuleKey::Pool(name) => {
+                Self::Pool(name, from_wire(wire.limit)?, from_wire(wire.per_key)?)
+            }
             RuleKey::Default(set) => Self::Default(set, notify),
             RuleKey::Limits(action) => Self::Limits(action, from_wire(wire)?),
             RuleKey::Alerts(of) => Self::Alerts(of, Alerts { notify, ..from_wire(wire)? }),
@@ -132,10 +139,15 @@ convert! {
         },
     }
     KeyPart => pb::KeyPart {
-        |part| match part.clone() {
-            Self::Text(text) => pb::KeyPart { text, is_parameter: false },
-            Self::Parameter(text) => pb::KeyPart { text, is_parameter: true },
+        |part| pb::KeyPart {
+            text: part.text().clone(),
+            is_parameter: !matches!(part, Self::Text(_)),
+            is_field: matches!(part, Self::Field(_)),
         },
-        |wire| Ok(if wire.is_parameter { Self::Parameter(wire.text) } else { Self::Text(wire.text) }),
+        |wire| Ok(match (wire.is_parameter, wire.is_field) {
+            (false, _) => Self::Text(wire.text),
+            (true, false) => Self::Parameter(wire.text),
+            (true, true) => Self::Field(wire.text),
+        }),
     }
 }

@@ -84,6 +84,7 @@ tagged! {
         Self::AskedToWait(span) => pb::Exit { wait_ms: Some(span.as_ms()), ..pb::Exit::default() },
         Self::NoRetry => pb::Exit { is_final: true, ..pb::Exit::default() },
         Self::RetryAfter(span) => pb::Exit { retry_after_ms: Some(span.as_ms()), ..pb::Exit::default() },
+        Self::HoldKey(span) => pb::Exit { retry_after_ms: Some(span.as_ms()), holds_key: true, ..pb::Exit::default() },
         Self::Snooze(span) => pb::Exit { snooze_ms: Some(span.as_ms()), ..pb::Exit::default() },
         Self::CouldNotStart(reason) => pb::Exit { cause: 4, reason: reason.clone(), ..pb::Exit::default() },
         Self::BadResult(reason) => pb::Exit { cause: 4, reason: reason.clone(), is_final: true, ..pb::Exit::default() },
@@ -92,6 +93,7 @@ tagged! {
         0 if wire.is_final => Ok(Self::NoRetry),
         0 => Ok(match (wire.snooze_ms, wire.retry_after_ms, wire.wait_ms) {
             (Some(ms), _, _) => Self::Snooze(Span::from_ms(ms)),
+            (None, Some(ms), _) if wire.holds_key => Self::HoldKey(Span::from_ms(ms)),
             (None, Some(ms), _) => Self::RetryAfter(Span::from_ms(ms)),
             (None, None, Some(ms)) => Self::AskedToWait(Span::from_ms(ms)),
             (None, None, None) => Self::Own,

@@ -21,7 +21,7 @@ fn rules() -> Vec<Rule> {
     let rate = Rate { count: some(30), per: Span::from_ms(60_000), burst: Some(some(3)) };
     let own = Limit { max_running: Some(some(5)), rate: Some(rate) };
     let key = vec![KeyPart::Text("of ".into()), KeyPart::Parameter("customer".into())];
-    let per_key = Some(PerKey { key, max_running: some(2) });
+    let per_key = Some(PerKey::new(key, some(2)));
     let notify =
         Notify::from([(Occasion::Failure, ["ops".into()].into()), (Occasion::Late, [].into())]);
     let [late, slow, expect_every] = [1, 2, 3].map(|ms| Some(Span::from_ms(ms)));
@@ -33,7 +33,7 @@ fn rules() -> Vec<Rule> {
     };
     vec![
         Rule::Notifier("ops".into(), notifier),
-        Rule::Pool("database".into(), own),
+        Rule::Pool("database".into(), own, None),
         Rule::Default("studio".into(), notify.clone()),
         Rule::Limits(
             "mix".into(),

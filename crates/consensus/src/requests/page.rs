@@ -181,11 +181,17 @@ impl ScanBudget {
     }
 }
 
-/// A record stores names and values apart, so this looks for each word of the text by itself.
+/// A record stores names and values apart, so this looks for each word of the text by itself. JSON may spell the
+/// name or value of a field differently.
 fn may_contain(bytes: &[u8], text: &str) -> bool {
     let stored = String::from_utf8_lossy(bytes);
     let lower = stored.to_lowercase();
-    text.to_lowercase().split([' ', '=']).all(|word| lower.contains(word))
+    let is_field = text.contains('=') && text.contains('.');
+    let is_index = |word: &str| word.bytes().all(|it| it.is_ascii_digit());
+    let text = text.to_lowercase();
+    let mut words = text.split([' ', '=', '.']);
+    words.all(|word| lower.contains(word) || is_field && is_index(word))
+        || is_field && lower.contains('\\')
         || Detail::may_be_in(&stored)
 }
 

@@ -200,7 +200,10 @@ impl Requests {
 /// Returns the cause that prevents a retry, if this exit is a failure that allows one.
 fn final_cause(exit: &Exit) -> Option<ExitCause> {
     match &exit.cause {
-        ExitCause::Own | ExitCause::AskedToWait(_) | ExitCause::RetryAfter(_) => {
+        ExitCause::Own
+        | ExitCause::AskedToWait(_)
+        | ExitCause::RetryAfter(_)
+        | ExitCause::HoldKey(_) => {
             (exit.code != 0 || exit.signal.is_some()).then_some(ExitCause::NoRetry)
         }
         ExitCause::Deadline => {

@@ -267,7 +267,7 @@ pub struct Filter {
     /// Only jobs created by the schedule with this ID.
     #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
     pub cron: String,
-    /// Only jobs with this text in a parameter name or value.
+    /// Only jobs with this text in a parameter. `NAME=VALUE` and `NAME.FIELD=VALUE` match a whole value.
     #[arg(long, default_value = "", hide_default_value = true)]
     pub text: String,
     /// Only jobs with this priority.

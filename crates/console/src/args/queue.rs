@@ -6,7 +6,10 @@ use clap::Subcommand;
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// List each action's queue: its jobs and rates, what limits it, when it will be empty, and who paused it.
-    List,
+    List {
+        /// Show only this action, and its concurrency keys with the largest backlogs.
+        action: Option<String>,
+    },
     /// Stop starting an action's jobs. Submissions are still accepted, and running jobs continue.
     ///
     /// A workflow run that has started also starts its remaining steps. `stint maintenance start` holds those too.

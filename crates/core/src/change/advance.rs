@@ -19,6 +19,7 @@ pub(crate) fn advance(state: &mut State, at: Timestamp, events: &mut Events) {
     promote_due(state, events);
     notify::end_storms(state, events);
     alarm::raise_due(state, events);
+    state.open_keys(events);
     let opened = state.limiters.open(state.now);
     if !opened.is_empty() {
         state.queue.candidates.release(&opened);

@@ -187,7 +187,7 @@ fn grant(
         worker.runs.insert(job.id, lease);
         worker.capacity_in_use.take(&job.held_capacity());
     });
-    state.limiters.count_start(&job.spec.action, now);
+    state.count_start(&job);
     state.teams.record_turn(&job.spec.action, lease);
     state.record_last_worker(&job.spec.action, id);
     events.push(Event::Claimed(Arc::clone(&job)));

@@ -46,6 +46,9 @@ pub(crate) fn update_once(
         return Err(Refusal::AlreadyHandled(id));
     }
     let reply = update(state, events, id, parameters, at)?;
+    if at.is_some_and(|at| at <= state.now) {
+        state.hold_keys(id, None);
+    }
     if let Some(key) = key {
         state.recent.push(state.sequence, key_marker(id, key));
     }

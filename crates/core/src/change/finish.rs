@@ -68,9 +68,12 @@ pub(crate) fn finish(
 }
 
 fn finish_one(state: &mut State, events: &mut Events, id: JobId, exit: Exit, is_masked: bool) {
+    if let ExitCause::HoldKey(span) = exit.cause {
+        state.hold_keys(id, Some(state.now.plus(span.min(limits::BACKOFF_MAX))));
+    }
     if let ExitCause::AskedToWait(span) = exit.cause {
         set_retry_delay(state, id, |backoff| backoff.max(span));
-    } else if let ExitCause::RetryAfter(span) = exit.cause {
+    } else if let ExitCause::RetryAfter(span) | ExitCause::HoldKey(span) = exit.cause {
         set_retry_delay(state, id, |_| span);
     } else if is_masked || matches!(exit.cause, ExitCause::NoRetry | ExitCause::BadResult(_)) {
         state.change(id, |job| job.retries_left = 0);
@@ -80,6 +83,7 @@ fn finish_one(state: &mut State, events: &mut Events, id: JobId, exit: Exit, is_
         ExitCause::Own
         | ExitCause::AskedToWait(_)
         | ExitCause::RetryAfter(_)
+        | ExitCause::HoldKey(_)
         | ExitCause::NoRetry => {
             exit.signal.map_or(AttemptEnd::Exited(exit.code), AttemptEnd::Signaled)
         }

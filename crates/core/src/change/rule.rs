@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use crate::record::bounds::{at_most, count, rule_within_limits};
 use crate::record::{
-    ActionLimits, Alarm, DeclaredRule, Event, Events, Rate, Refusal, Rule, RuleKey, Span, Subject,
-    limits,
+    ActionLimits, Alarm, DeclaredRule, Event, Events, Feature, Job, Rate, Refusal, Rule, RuleKey,
+    Span, Subject, limits,
 };
 use crate::state::State;
 
@@ -25,10 +25,29 @@ pub(crate) fn check_consistent(state: &State) -> Result<(), Refusal> {
         let refusal = Box::new(Refusal::Undeclared(needed));
         return Err(Refusal::Change { of: of.to_string(), refusal });
     }
+    state.rules().try_for_each(|declared| check_keys(state, &declared.rule))?;
     let notifiers = state.rules.keys().filter(|key| matches!(key, RuleKey::Notifier(_))).count();
     at_most("number of notifiers", notifiers, limits::NOTIFIERS_MAX)?;
     let bytes = state.rules().flat_map(|declared| declared.rule.names()).map(str::len).sum();
     at_most("bytes of all rules", count(bytes), limits::DECLARED_BYTES_MAX)
+}
+
+/// Refuses an action whose keys do not go together.
+fn check_keys(state: &State, rule: &Rule) -> Result<(), Refusal> {
+    let Rule::Limits(action, limits) = rule else { return Ok(()) };
+    let mut shared = state.shared_keys(limits);
+    let problem = match (shared.next(), shared.next()) {
+        (Some((one, _)), Some((other, _))) => format!(
+            "it uses the limits \"{one}\" and \"{other}\", which both have a concurrency_key: keep one of them, \
+             or move the other key to the action"
+        ),
+        (Some((name, key)), None) if key.is_ordered && limits.per_key.is_some() => format!(
+            "it has a concurrency_key, and uses the ordered limit \"{name}\": remove one of the keys, or move \
+             `ordered` to the action"
+        ),
+        (Some(_) | None, _) => return Ok(()),
+    };
+    Err(Refusal::BadRun { action: action.to_string(), problem })
 }
 
 /// Updates the limiters and alarms to match the rules. `changed` has the previous value of each changed rule.
@@ -58,7 +77,7 @@ fn expected_every(declared: &DeclaredRule) -> Option<Span> {
 
 fn rate_of(state: &State, key: &RuleKey) -> Option<Rate> {
     match state.rule_in_force(key)? {
-        Rule::Pool(_, own) | Rule::Limits(_, ActionLimits { own, .. }) => own.rate,
+        Rule::Pool(_, own, _) | Rule::Limits(_, ActionLimits { own, .. }) => own.rate,
         Rule::Notifier(..)
         | Rule::Default(..)
         | Rule::Alerts(..)
@@ -94,7 +113,13 @@ pub(crate) fn wake_if_limit_freed(state: &State, events: &mut Events) {
         matches!(event, Event::Ended(job) | Event::WorkerLost(job) | Event::Snoozed(job) | Event::AwaitsChildren(job)
             if state.limiters.is_limited(&job.spec.action) || has_quota(&job.spec.action))
     };
-    if events.iter().any(has_freed_slot) {
+    // A job that has moved may have been first for its key. A start lets the next job go on to its second key.
+    let has_passed_key = |event: &Event| {
+        let keys = |job: &Job| state.queue.keys.count_of(&job.spec.action);
+        matches!(event, Event::Requeued(job) if keys(job) > 0 && state.level.supports(Feature::KeyTurns))
+            || matches!(event, Event::Claimed(job) if keys(job) > 1)
+    };
+    if events.iter().any(|event| has_freed_slot(event) || has_passed_key(event)) {
         events.push(Event::LimitFreed);
     }
 }

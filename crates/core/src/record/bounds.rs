@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::record::{
     ActionName, ActionOffer, Alerts, Calendar, CapacityMap, DISCONNECT_TIMEOUT_MAX, DeclaredAction,
-    DeclaredOffer, Feature, JobResult, JobSpec, Level, Parameters, Profile, Refusal, Rule,
+    DeclaredOffer, Feature, JobResult, JobSpec, Level, Parameters, PerKey, Profile, Refusal, Rule,
     SeriesPlace, TEAM_MEMBERS_MAX, ValueRules, check_labels, limits,
 };
 
@@ -166,11 +166,8 @@ pub(crate) fn rule_within_limits(rule: &Rule) -> Result<(), Refusal> {
             at_most("bytes of notifier parameters", bytes, most)?;
             parameters_within_limits(Some(&notifier.parameters), ValueRules::default())
         }
-        Rule::Pool(..)
-        | Rule::Exclusive(_)
-        | Rule::Shared(_)
-        | Rule::RenamedFrom(..)
-        | Rule::Owner(..) => Ok(()),
+        Rule::Pool(_, _, per_key) => per_key.as_ref().map_or(Ok(()), key_within_limits),
+        Rule::Exclusive(_) | Rule::Shared(_) | Rule::RenamedFrom(..) | Rule::Owner(..) => Ok(()),
         Rule::Team(_, team) => {
             let most = team.users.len().max(team.groups.len());
             at_most("number of users or groups of a team", most, TEAM_MEMBERS_MAX)
@@ -188,11 +185,15 @@ pub(crate) fn rule_within_limits(rule: &Rule) -> Result<(), Refusal> {
         Rule::Limits(_, all) => {
             at_most("number of limits in `uses`", all.uses.len(), limits::USES_MAX)?;
             at_most("prefetch", all.prefetch.map_or(1, u32::from), SeriesPlace::JOBS_MAX)?;
-            let Some(per_key) = &all.per_key else { return Ok(()) };
-            at_most("number of parts in a key", per_key.key.len(), limits::KEY_PARTS_MAX)?;
-            at_most("max_running_per_key", per_key.max_running.get(), limits::RUNNING_PER_KEY_MAX)
+            all.per_key.as_ref().map_or(Ok(()), key_within_limits)
         }
     }
+}
+
+fn key_within_limits(per_key: &PerKey) -> Result<(), Refusal> {
+    at_most("number of parts in a key", per_key.key.len(), limits::KEY_PARTS_MAX)?;
+    let most = if per_key.is_ordered { 1 } else { limits::RUNNING_PER_KEY_MAX };
+    at_most("max_running_per_key", per_key.max_running.get(), most)
 }
 
 /// Checks the size of a worker's list of refused actions.

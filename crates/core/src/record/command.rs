@@ -398,6 +398,9 @@ pub enum ExitCause {
     NoRetry,
     /// Like `Own`, but the retry is due after this delay instead of the backoff.
     RetryAfter(Span),
+    /// Like `RetryAfter`, and no job with one of its concurrency keys starts during the delay. Without
+    /// [`crate::Feature::KeyTurns`] it is the same as `RetryAfter`, which is what older replicas decode.
+    HoldKey(Span),
     /// The process asked to run again after this delay, without using a retry.
     Snooze(Span),
     /// The process succeeded, but its result cannot be kept, for the given reason. The job is not retried.

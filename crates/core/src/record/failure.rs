@@ -149,6 +149,7 @@ impl Exit {
                 | ExitCause::AskedToWait(_)
                 | ExitCause::NoRetry
                 | ExitCause::RetryAfter(_)
+                | ExitCause::HoldKey(_)
         );
         is_own && self.code != 0 && self.signal.is_none()
     }

@@ -23,6 +23,9 @@ pub enum Feature {
     /// A job that waits for another gives way to it, and a reservation is stored.
     StoredWaits,
 
+    /// Keys take turns, can span actions, and have rates, holds and an order.
+    KeyTurns,
+
     /// A job that maintenance holds is outside the queue.
     HeldJobs,
 
@@ -47,6 +50,7 @@ impl Feature {
     pub const fn level(self) -> Level {
         match self {
             Self::StoredWaits
+            | Self::KeyTurns
             | Self::HeldJobs
             | Self::LastingWork
             | Self::PeriodOutcomes

@@ -7,7 +7,7 @@ use derive_more::Display;
 
 use crate::record::{
     ActionLimits, ActionName, Alerts, ClusterAlerts, CronKey, KeyPart, Limit, Notifier, Notify,
-    SetName, Subject, Team, TeamName,
+    PerKey, SetName, Subject, Team, TeamName,
 };
 
 /// A rule together with its target.
@@ -15,8 +15,8 @@ use crate::record::{
 pub enum Rule {
     /// A named notifier.
     Notifier(String, Notifier),
-    /// A named limit that several actions share.
-    Pool(String, Limit),
+    /// A named limit that several actions share, with its limits for each key.
+    Pool(String, Limit, Option<PerKey>),
     /// The default notifiers of the named set. Those of [`SET_DEFAULT`] are the fallback for the whole
     /// cluster.
     Default(SetName, Notify),
@@ -85,7 +85,7 @@ impl Rule {
     pub fn key(&self) -> RuleKey {
         match self {
             Self::Notifier(name, _) => RuleKey::Notifier(name.clone()),
-            Self::Pool(name, _) => RuleKey::Pool(name.clone()),
+            Self::Pool(name, ..) => RuleKey::Pool(name.clone()),
             Self::Default(set, _) => RuleKey::Default(set.clone()),
             Self::Limits(action, _) => RuleKey::Limits(action.clone()),
             Self::Alerts(subject, _) => RuleKey::Alerts(subject.clone()),
@@ -115,7 +115,7 @@ impl Rule {
     pub(crate) fn names(&self) -> Vec<&str> {
         let (own, others): (Vec<&str>, Vec<&String>) = match self {
             Self::Notifier(name, notifier) => (vec![name, &notifier.action], Vec::new()),
-            Self::Pool(name, _) => (vec![name], Vec::new()),
+            Self::Pool(name, ..) => (vec![name], Vec::new()),
             Self::RenamedFrom(subject, name) => (names_of(subject), vec![name]),
             Self::Exclusive(set) | Self::Shared(set) => (vec![set], Vec::new()),
             Self::Owner(set, team) => (vec![set, team], Vec::new()),
@@ -127,13 +127,19 @@ impl Rule {
             Self::Alerts(subject, Alerts { notify, .. }) => {
                 (names_of(subject), notify.values().flatten().collect())
             }
-            Self::Limits(action, ActionLimits { per_key, uses, .. }) => {
-                let parts = per_key.iter().flat_map(|per_key| &per_key.key);
-                let parts = parts.map(|(KeyPart::Text(text) | KeyPart::Parameter(text))| text);
-                (vec![action], parts.chain(uses).collect())
-            }
+            Self::Limits(action, limits) => (vec![action], limits.uses.iter().collect()),
         };
-        others.into_iter().map(String::as_str).chain(own).collect()
+        let parts = self.per_key().into_iter().flat_map(|it| &it.key).map(KeyPart::text);
+        parts.chain(others).map(String::as_str).chain(own).collect()
+    }
+
+    /// Returns the limits for each key of an action or a shared limit.
+    pub const fn per_key(&self) -> Option<&PerKey> {
+        let (Self::Pool(_, _, per_key) | Self::Limits(_, ActionLimits { per_key, .. })) = self
+        else {
+            return None;
+        };
+        per_key.as_ref()
     }
 
     /// Returns the notifiers, shared limits and teams that the rule refers to, which must be declared.

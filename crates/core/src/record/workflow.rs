@@ -21,7 +21,7 @@ mod template;
 pub(crate) use adopt::Selection;
 pub use adopt::{Adopted, Repairs, Resume};
 pub use encoding::{encoding_of_list, is_encoding};
-pub(crate) use json::{JsonReader, items_of};
+pub(crate) use json::{JsonReader, items_of, json_field};
 pub use template::Template;
 pub(crate) use template::{BoundTemplate, Scope};
 

@@ -191,7 +191,7 @@ impl State {
         if let Some((of, max_running)) = self.limiters.full(&run.spec.action).next() {
             return Some(WaitReason::Limit { of: of.clone(), max_running });
         }
-        self.queue.lacks_key_slot(run).then(|| self.why_parked(run))?
+        self.why_key_is_full(run)
     }
 
     /// Returns the reason for a hold that no maintenance in progress causes.

@@ -143,6 +143,16 @@ impl Limiters {
         })
     }
 
+    /// Returns how many jobs of the action its limits would let start now.
+    pub(super) fn room(&self, action: &str, now: Timestamp) -> usize {
+        let all = self.of(action).iter().filter_map(|at| self.all.get(at)).flat_map(|it| {
+            let slots =
+                it.limit.max_running.map(|max| u64::from(max.get()).saturating_sub(it.running));
+            [slots, it.limit.rate.map(|rate| rate.starts_left(it.bucket.full_at_us, now))]
+        });
+        all.flatten().min().and_then(|room| room.try_into().ok()).unwrap_or(usize::MAX)
+    }
+
     /// Checks whether the action has a limit of any kind.
     pub(crate) fn is_limited(&self, action: &str) -> bool {
         self.of_action.contains_key(action)
@@ -186,7 +196,8 @@ impl Limiters {
         for at in self.of_action.get(action).into_iter().flatten() {
             let limiter = self.all.get_mut(at).expect("an action's limiters exist");
             if let Some(rate) = limiter.limit.rate {
-                rate.take(&mut limiter.bucket, now);
+                let bucket = &mut limiter.bucket;
+                (bucket.full_at_us, bucket.opens_at) = rate.take(bucket.full_at_us, now);
                 self.opening.extend(limiter.bucket.opens_at.map(|opens_at| (opens_at, *at)));
             }
         }

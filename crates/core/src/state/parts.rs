@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use crate::record::{
     ActionConfig, ActionName, Alarm, Backfill, Bucket, Calendar, Consequence, Cron, DeclaredAction,
-    DeclaredRule, FailureGroup, Generation, Health, Invitation, Job, JobId, LastRevision, LeaseId,
-    Level, Loan, Maintenance, MemberRole, NumberedChild, QueuePause, RemovedWork, RemovedWorker,
-    Reservation, SecretKey, SetName, Settings, SharedSecretLines, StoredSecret, Storm, Subject,
-    SubjectId, SubjectName, TeamAccount, TimeJump, Timestamp, Token, Worker, WorkerId,
-    WorkerInvitation,
+    DeclaredRule, FailureGroup, Generation, Health, Invitation, Job, JobId, KeyRecords,
+    LastRevision, LeaseId, Level, Loan, Maintenance, MemberRole, NumberedChild, QueuePause,
+    RemovedWork, RemovedWorker, Reservation, SecretKey, SetName, Settings, SharedSecretLines,
+    StoredSecret, Storm, Subject, SubjectId, SubjectName, TeamAccount, TimeJump, Timestamp, Token,
+    Worker, WorkerId, WorkerInvitation,
 };
 use crate::state::child_numbers::ChildNumbers;
 use crate::state::holds::Holds;
@@ -110,6 +110,10 @@ pub struct Parts {
     pub reservations: Vec<Reservation>,
     /// The number of starts that priority has decided since the queue was last empty.
     pub overtakes: u64,
+    /// The turns, buckets and holds of concurrency keys.
+    pub keys: Vec<KeyRecords>,
+    /// A number that no [`crate::KeyRecord::turn`] exceeds.
+    pub last_turn: u64,
     pub level: Level,
 }
 
@@ -139,6 +143,7 @@ impl State {
             failures: self.failures.parts(),
             loans: self.loans().cloned().collect(),
             reservations: self.reservations().cloned().collect(),
+            keys: self.queue.keys.records(),
             ..self.parts_without_jobs()
         }
     }
@@ -210,6 +215,8 @@ impl State {
             loans: Vec::new(),
             reservations: Vec::new(),
             overtakes: self.overtakes,
+            keys: Vec::new(),
+            last_turn: self.queue.keys.last_turn,
             level: self.level,
         }
     }
@@ -287,7 +294,7 @@ impl State {
         state.preferences =
             Preferences { reserved: parts.reserved, last_workers: parts.last_workers };
         state.short_actions = parts.short_actions.into_iter().collect();
-        state.apply_limits(parts.buckets);
+        state.restore_limits(parts.buckets, parts.keys, parts.last_turn);
         state.teams = state.build_teams(parts.teams);
         state.index_invited_workers();
         state.restore_consequences(parts.consequences);

@@ -8,15 +8,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use crate::record::{
-    ActionName, BUILT_IN_ACTIONS, Events, Job, JobId, Level, PerKey, Priority, QueuePause,
-    QueueStatus,
+    ActionName, BUILT_IN_ACTIONS, Event, Events, Feature, Job, JobId, Level, Priority, QueuePause,
+    QueueStatus, Timestamp,
 };
 use crate::state::maps::move_entry;
 use crate::state::{Runner, Shape, State};
 
 mod exempt;
 mod heads;
+mod key_waits;
 mod keyed;
+mod keys;
 mod loans;
 mod open;
 mod order;
@@ -27,7 +29,8 @@ mod reserving;
 mod runs;
 mod turns;
 
-use keyed::Keyed;
+pub use key_waits::KeyBacklog;
+use keys::Keys;
 pub(super) use loans::Loans;
 use open::{OpenJobs, QueuedJob};
 pub(crate) use order::SortBy;
@@ -63,15 +66,11 @@ impl Count {
 /// The queued jobs of one shape.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 struct WaitingLine {
+    /// Those that no key holds back.
     open: OpenJobs,
-    /// The number of further jobs that are blocked by their concurrency keys.
-    parked: usize,
-}
-
-impl WaitingLine {
-    fn len(&self) -> usize {
-        self.open.len() + self.parked
-    }
+    /// The same jobs by the turns of their keys, if they take any.
+    by_turn: OpenJobs,
+    len: usize,
 }
 
 /// The subqueues of one action.
@@ -80,8 +79,7 @@ type WaitingLines = BTreeMap<Shape, WaitingLine>;
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Queue {
     shapes: BTreeMap<ActionName, WaitingLines>,
-    /// The per-key state of each action that has a per-key limit.
-    keyed: BTreeMap<ActionName, Keyed>,
+    pub(crate) keys: Keys,
     /// The number of queued jobs of each action.
     counts: BTreeMap<ActionName, Count>,
     total: Count,
@@ -122,33 +120,27 @@ impl Queue {
             Some(lines) => lines,
             None => self.shapes.entry(job.spec.action.clone()).or_default(),
         };
-        if let Some(keyed) = self.keyed.get_mut(&job.spec.action) {
-            keyed.insert(lines, job);
+        let line = lines.entry(Shape::of(job)).or_default();
+        line.len += 1;
+        if self.keys.count_of(&job.spec.action) > 0 {
+            self.insert_keyed(job, place);
         } else {
-            lines.entry(Shape::of(job)).or_default().open.insert(place, QueuedJob::of(job, 0));
+            line.open.insert(place, QueuedJob::of(job, 0));
         }
     }
 
-    /// Removes a job and returns whether it was queued. If the job is now running, it counts against its key.
+    /// Removes a job and returns whether it was queued.
     pub(crate) fn remove(&mut self, job: &Job) -> bool {
-        let place = self.place(job);
+        let (place, shape) = (self.place(job), Shape::of(job));
+        let was_keyed = self.remove_keyed(job, place);
         let Some(lines) = self.shapes.get_mut(&job.spec.action) else { return false };
-        self.ready.mark(&job.spec.action);
-        let shape = Shape::of(job);
-        let open = lines.get_mut(&shape).and_then(|line| line.open.remove(place));
-        let mut was_in = open.is_some();
-        match (self.keyed.get_mut(&job.spec.action), open) {
-            (Some(keyed), Some(open)) if job.holds_slot() => keyed.start(lines, job, open.key),
-            (Some(keyed), _) => {
-                was_in = keyed.remove(lines, job);
-                // A claim can release an earlier job of the key, which parks one that it has already selected.
-                if job.holds_slot() {
-                    keyed.add_run(lines, job);
-                }
-            }
-            (None, _) => {}
+        let Some(line) = lines.get_mut(&shape) else { return false };
+        if !was_keyed && line.open.remove(place).is_none() {
+            return false;
         }
-        if lines.get(&shape).is_some_and(|line| line.len() == 0) {
+        self.ready.mark(&job.spec.action);
+        line.len -= 1;
+        if line.len == 0 {
             lines.remove(&shape);
             if shape.runner == Runner::Cluster {
                 self.workflows.remove(&job.spec.action);
@@ -156,7 +148,7 @@ impl Queue {
                 self.for_workers.remove(&job.spec.action);
             }
         }
-        let removed = if was_in { Count::of(job) } else { Count::default() };
+        let removed = Count::of(job);
         self.total.subtract(removed);
         if lines.is_empty() {
             self.shapes.remove(&job.spec.action);
@@ -165,7 +157,7 @@ impl Queue {
             count.subtract(removed);
         }
         self.reconsider_runs(&job.spec.action);
-        was_in
+        true
     }
 
     /// Has the action's queued runs examined again, after a change that may let one start.
@@ -180,55 +172,11 @@ impl Queue {
         self.candidates = RunCandidates::of(&self.workflows);
     }
 
-    /// Frees a slot for the next job with the same key when a run ends.
-    pub(crate) fn end_run(&mut self, job: &Job) {
-        self.ready.mark(&job.spec.action);
-        if let Some(keyed) = self.keyed.get_mut(&job.spec.action) {
-            keyed.end(
-                self.shapes.get_mut(&job.spec.action).unwrap_or(&mut WaitingLines::new()),
-                job,
-            );
-            self.reconsider_runs(&job.spec.action);
-        }
-    }
-
-    /// Counts a job against its key if it gets a slot without a start: from its series, or after a hold.
-    pub(crate) fn inherit_slot(&mut self, job: &Job) {
-        self.ready.mark(&job.spec.action);
-        if let Some(keyed) = self.keyed.get_mut(&job.spec.action) {
-            keyed.add_run(
-                self.shapes.get_mut(&job.spec.action).unwrap_or(&mut WaitingLines::new()),
-                job,
-            );
-        }
-    }
-
-    /// Rebuilds an action's subqueues for a new per-key limit. `jobs` are its live jobs, except those
-    /// scheduled for later.
-    pub(crate) fn set_per_key<'a>(
-        &mut self,
-        action: &str,
-        limit: Option<PerKey>,
-        jobs: impl Iterator<Item = &'a Job> + Clone,
-    ) {
-        self.shapes.remove(action);
-        self.keyed.remove(action);
-        self.total.subtract(self.counts.remove(action).unwrap_or_default());
-        self.ready.mark(action);
-        self.workflows.remove(action);
-        self.for_workers.remove(action);
-        let running = jobs.clone().filter(|job| job.holds_slot());
-        self.keyed
-            .extend(limit.map(|limit| (action.into(), Keyed::new(limit, self.ranking, running))));
-        jobs.filter(|job| job.is_claimable() && job.hold().is_none())
-            .for_each(|job| self.insert(job));
-    }
-
     /// Moves the subqueues of an action to a name that has none.
     pub(crate) fn rename(&mut self, from: &ActionName, to: &ActionName) {
         self.ready.clear();
         move_entry(&mut self.shapes, from, to);
-        move_entry(&mut self.keyed, from, to);
+        self.keys.rename(from, to);
         move_entry(&mut self.counts, from, to);
         for actions in [&mut self.workflows, &mut self.for_workers] {
             if actions.remove(from) {
@@ -237,29 +185,14 @@ impl Queue {
         }
     }
 
-    pub(crate) fn per_key(&self, action: &str) -> Option<&PerKey> {
-        self.keyed.get(action).map(|keyed| &keyed.limit)
-    }
-
-    pub(crate) fn keyed_actions(&self) -> impl Iterator<Item = &ActionName> {
-        self.keyed.keys()
-    }
-
-    /// Checks whether running jobs have all slots of a job's key.
-    pub(crate) fn lacks_key_slot(&self, job: &Job) -> bool {
-        self.keyed.get(&job.spec.action).is_some_and(|keyed| {
-            keyed.free_slots(keyed.limit.number(job.spec.parameters.as_ref())) == 0
-        })
-    }
-
-    /// Checks whether the job is blocked by other jobs with the same key.
-    pub(crate) fn is_parked(&self, job: &Job) -> bool {
-        self.keyed.get(&job.spec.action).is_some_and(|keyed| keyed.is_parked(job))
+    /// Checks whether a job is queued, and no key holds it back.
+    fn is_open(&self, job: &Job) -> bool {
+        let open = self.open_jobs(&job.spec.action, &Shape::of(job));
+        open.is_some_and(|open| open.contains(self.place(job)))
     }
 
     pub(crate) fn contains(&self, job: &Job) -> bool {
-        let open = self.open_jobs(&job.spec.action, &Shape::of(job));
-        open.is_some_and(|open| open.contains(self.place(job)) || self.is_parked(job))
+        self.is_open(job) || self.is_in_lane(job)
     }
 
     /// Returns the actions that have queued jobs.
@@ -270,7 +203,7 @@ impl Queue {
     /// Returns each action and shape with its number of queued jobs.
     pub(crate) fn shapes(&self) -> impl Iterator<Item = (&str, &Shape, usize)> {
         self.shapes.iter().flat_map(|(action, shapes)| {
-            shapes.iter().map(move |(shape, line)| (action.as_str(), shape, line.len()))
+            shapes.iter().map(move |(shape, line)| (action.as_str(), shape, line.len))
         })
     }
 
@@ -280,12 +213,12 @@ impl Queue {
         action: &'a str,
     ) -> impl Iterator<Item = (&'a str, &'a Shape, usize)> {
         let lines = self.shapes.get(action).into_iter().flatten();
-        lines.map(move |(shape, line)| (action, shape, line.len()))
+        lines.map(move |(shape, line)| (action, shape, line.len))
     }
 
     /// Returns the claimable jobs of one subqueue, in claim order.
     pub(crate) fn jobs_of(&self, action: &str, shape: &Shape) -> impl Iterator<Item = JobId> {
-        self.open_jobs(action, shape).into_iter().flat_map(OpenJobs::iter).map(|(_, id)| id)
+        self.open_jobs(action, shape).into_iter().flat_map(OpenJobs::entries).map(|(_, it)| it.id)
     }
 
     /// Returns the first job of a subqueue that passes `fits`, which must depend only on its parameters' names and version.
@@ -325,10 +258,30 @@ impl Queue {
 impl State {
     /// Updates all that the queue stores about its waits, at the end of an entry.
     pub(crate) fn review_queue(&mut self, events: &mut Events) {
+        self.open_keys(events);
         self.review_reservations(events);
         self.index_ready(events);
         if self.queue.len() == 0 {
             self.overtakes = 0;
+        }
+    }
+
+    /// Holds the keys of a job until a time, or ends their holds. A step without keys holds those of its run.
+    pub(crate) fn hold_keys(&mut self, id: JobId, until: Option<Timestamp>) {
+        let first = self.jobs.get(&id).filter(|_| self.level.supports(Feature::KeyTurns));
+        let mut jobs = std::iter::successors(first, |job| {
+            self.jobs.get(&until.and(job.step()).and(job.extra().parent)?)
+        });
+        let keyed = jobs.find(|job| self.queue.keys.count_of(&job.spec.action) > 0).cloned();
+        if let Some(job) = keyed {
+            self.queue.hold_keys(&job, until);
+        }
+    }
+
+    /// Ends the waits of keys whose time has come.
+    pub(crate) fn open_keys(&mut self, events: &mut Events) {
+        if self.queue.open_keys(self.now) {
+            events.push(Event::LimitFreed);
         }
     }
 

@@ -5,8 +5,8 @@
 use std::sync::Arc;
 
 use crate::record::{
-    Backfill, Health, Job, Loan, Rewind, Span, Subject, TimeJump, Timestamp, Worker, WorkerStatus,
-    limits,
+    Backfill, Health, Job, KeyRecords, Loan, Rewind, Span, Subject, TimeJump, Timestamp, Worker,
+    WorkerStatus, limits,
 };
 use crate::state::flows::FlowKeys;
 use crate::state::queue::Queue;
@@ -33,8 +33,9 @@ impl State {
     /// Moves log time back, and corrects everything except the crons and health.
     pub(crate) fn rewind(&mut self, by: Rewind) {
         (self.now, self.time_jump) = (by.to, None);
+        let (keys, last_turn) = (self.queue.keys.records(), self.queue.keys.last_turn);
         self.rewind_jobs(by);
-        self.rewind_limits(by);
+        self.rewind_limits(by, keys, last_turn);
         self.failures.rewind(by);
         for id in self.workers.keys().copied().collect::<Vec<_>>() {
             self.relist_worker(id, |worker| rewind_worker(by, worker));
@@ -87,7 +88,7 @@ impl State {
     }
 
     /// Keeps the number of tokens in each bucket, and applies the limits to the new queue.
-    fn rewind_limits(&mut self, by: Rewind) {
+    fn rewind_limits(&mut self, by: Rewind, mut keys: Vec<KeyRecords>, last_turn: u64) {
         let mut buckets: Vec<_> = self.limiters.buckets().map(|(it, _)| it.clone()).collect();
         let distance_us = by.distance().as_ms().saturating_mul(1_000);
         for bucket in &mut buckets {
@@ -95,7 +96,11 @@ impl State {
             bucket.full_at_us = bucket.full_at_us.saturating_sub(distance_us).max(1);
             bucket.opens_at.iter_mut().for_each(|at| by.shift(at));
         }
-        self.apply_limits(buckets);
+        for key in keys.iter_mut().flat_map(|it| &mut it.keys) {
+            key.full_at_us = key.full_at_us.saturating_sub(distance_us);
+            key.opens_at.iter_mut().chain(&mut key.held_until).for_each(|at| by.shift(at));
+        }
+        self.restore_limits(buckets, keys, last_turn);
     }
 
     fn rewind_credentials(&mut self, by: Rewind) {

@@ -5,12 +5,12 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use crate::record::{
-    ActionLimits, ActionName, Alerts, Bucket, ClusterAlerts, DeclaredRule, Job, KeyPart, Limit,
-    LongRun, Notification, Notifier, Notify, Occasion, OldRule, PerKey, Rule, RuleKey,
-    SENDER_PREFIX, SET_DEFAULT, Slow, Span, Subject, Timestamp, limits,
+    ActionLimits, ActionName, Alerts, Bucket, ClusterAlerts, DeclaredRule, Job, KeyPart,
+    KeyRecords, Limit, LongRun, Notification, Notifier, Notify, Occasion, OldRule, PerKey, Rule,
+    RuleKey, SENDER_PREFIX, SET_DEFAULT, Slow, Span, Subject, Timestamp, limits,
 };
 use crate::state::limiters::Limiters;
-use crate::state::{ListKey, State};
+use crate::state::{ListKey, Queue, State};
 
 impl State {
     /// Returns all declared rules, sorted by key.
@@ -204,33 +204,89 @@ impl State {
     }
 
     /// Applies the current limits to all jobs, including queued and running ones. Only the jobs of actions
-    /// whose per-key limit changed are visited.
+    /// whose keys changed are visited.
     pub(crate) fn apply_limits(&mut self, buckets: Vec<Bucket>) {
         let limits = self.limits_by_action();
         self.limiters = self.build_limiters(&limits, buckets);
         self.queue.reconsider_all_runs();
         self.queue.ready.clear();
-        let keyed = self.queue.keyed_actions().chain(limits.keys()).cloned();
-        for action in keyed.collect::<BTreeSet<_>>() {
-            let per_key = limits.get(&action).and_then(|limits| limits.per_key.as_ref());
-            if per_key != self.queue.per_key(&action) {
-                self.requeue_action(&action, per_key.cloned());
+        let mut changed = BTreeMap::new();
+        for action in self.queue.keys.actions().chain(limits.keys()) {
+            let keys =
+                limits.get(action).map_or_default(|limits| self.keys_in_force(action, limits));
+            if !self.queue.keys.limits_of(action).eq(keys.iter().map(|(of, limit)| (of, limit))) {
+                changed.insert(action.clone(), keys);
             }
         }
+        self.requeue_actions(changed.keys(), |queue| queue.set_keys(&changed));
     }
 
-    /// Rebuilds the subqueues of an action.
-    pub(super) fn requeue_action(&mut self, action: &str, per_key: Option<PerKey>) {
-        let keys = self.index.keys(Some(action), None).iter();
-        let jobs = keys.filter_map(|key| self.jobs.get(&key.id)).map(Arc::as_ref);
-        let jobs = jobs.filter(|job| !self.later.contains(&ListKey::due(job)));
-        self.queue.set_per_key(action, per_key, jobs);
+    /// Applies the limits to a new queue, with their stored state.
+    pub(super) fn restore_limits(
+        &mut self,
+        buckets: Vec<Bucket>,
+        keys: Vec<KeyRecords>,
+        last_turn: u64,
+    ) {
+        self.apply_limits(buckets);
+        self.queue.restore_keys(keys, last_turn);
+    }
+
+    /// Returns the keys of the shared limits that an action uses.
+    pub(crate) fn shared_keys<'a>(
+        &'a self,
+        limits: &'a ActionLimits,
+    ) -> impl Iterator<Item = (&'a String, &'a PerKey)> {
+        limits.uses.iter().filter_map(|name| {
+            let rule = self.rule_in_force(&RuleKey::Pool(name.clone()))?;
+            if let Rule::Pool(_, _, per_key) = rule {
+                Some((name, per_key.as_ref()?))
+            } else {
+                None
+            }
+        })
+    }
+
+    /// Returns an action's own key and then the shared one. Only a removed action can have keys that do not go together.
+    fn keys_in_force(&self, action: &ActionName, limits: &ActionLimits) -> Vec<(RuleKey, PerKey)> {
+        let shared = self.shared_keys(limits).next();
+        let own = limits.per_key.clone().filter(|_| shared.is_none_or(|(_, it)| !it.is_ordered));
+        let own = own.map(|limit| (RuleKey::Limits(action.clone()), limit));
+        let shared = shared.map(|(name, limit)| (RuleKey::Pool(name.clone()), limit.clone()));
+        own.into_iter().chain(shared).collect()
+    }
+
+    /// Takes the jobs of some actions out of the queue and their keys, for the time of a change.
+    pub(super) fn requeue_actions<'a>(
+        &mut self,
+        actions: impl Iterator<Item = &'a ActionName> + Clone,
+        change: impl FnOnce(&mut Queue),
+    ) {
+        let keys = actions.flat_map(|action| self.index.keys(Some(action), None));
+        let jobs = keys.filter_map(|key| self.jobs.get(&key.id));
+        let count = |queue: &mut Queue, job: &Job, is_in: bool| {
+            let is_waiting = job.is_claimable() && job.hold().is_none();
+            if job.holds_slot() {
+                queue.count_run(job, is_in);
+            }
+            if job.keeps_order() {
+                queue.keep_order(job, is_in);
+            }
+            match (is_waiting && !self.later.contains(&ListKey::due(job)), is_in) {
+                (true, true) => queue.insert(job),
+                (true, false) => assert!(queue.remove(job), "job {} is not queued", job.id),
+                (false, _) => {}
+            }
+        };
+        jobs.clone().for_each(|job| count(&mut self.queue, job, false));
+        change(&mut self.queue);
+        jobs.for_each(|job| count(&mut self.queue, job, true));
     }
 
     /// Stops limiting an action that has no jobs. Unlike [`Self::apply_limits`] it does not visit other rules.
     pub(crate) fn drop_limits(&mut self, action: &str) {
         self.limiters.remove_action(action);
-        self.queue.set_per_key(action, None, std::iter::empty());
+        self.queue.keys.remove_action(action);
     }
 
     /// Checks that no rule has a dangling reference, and that the limiters match the running jobs.
@@ -248,7 +304,7 @@ impl State {
         buckets: Vec<Bucket>,
     ) -> Limiters {
         let pools = self.rules_in_force().filter_map(|rule| {
-            let Rule::Pool(name, limit) = rule else { return None };
+            let Rule::Pool(name, limit, _) = rule else { return None };
             Some((name.as_str(), *limit))
         });
         let mut limiters = Limiters::new(pools, limits, buckets);
@@ -290,7 +346,7 @@ fn sender_limits() -> ActionLimits {
     let key = ["action", "check"].map(|name| KeyPart::Parameter(name.to_owned())).into();
     ActionLimits {
         own: Limit { max_running: NonZeroU32::new(limits::SENDING_MAX), rate: None },
-        per_key: Some(PerKey { key, max_running: NonZeroU32::MIN }),
+        per_key: Some(PerKey::new(key, NonZeroU32::MIN)),
         uses: BTreeSet::new(),
         prefetch: None,
     }

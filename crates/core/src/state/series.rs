@@ -92,7 +92,7 @@ impl State {
             && job.extra().reclaims == 0
             && job.workspace().is_none()
             && run.traits.on_worker_loss == OnWorkerLoss::Reclaim
-            && self.queue.per_key(action).is_none()
+            && self.queue.keys.count_of(action) == 0
             && self.limiters.limits_of(action).all(|limit| limit.rate.is_none());
         let limit = self.limiters.limits_of(action).filter_map(|limit| limit.max_running).min();
         let limit = limit.and_then(|max| usize::try_from(max.get()).ok());

@@ -48,7 +48,7 @@ impl State {
     fn holds_key_of_tick(&self, job: &Job) -> bool {
         let jobs = job.extra().cron.and_then(|link| self.index.of_cron(&job.spec.action, link.id));
         jobs.and_then(|all| self.jobs.get(all.last()?))
-            .is_some_and(|last| self.queue.is_parked(last))
+            .is_some_and(|last| self.queue.contains(last) && self.why_keyed(last).is_some())
     }
 
     /// Like [`Self::stuck`], but only for the jobs of schedules and their steps. A job that is pinned to a lost worker is

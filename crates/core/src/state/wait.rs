@@ -5,8 +5,8 @@ use std::fmt;
 use std::sync::Arc;
 
 use crate::record::{
-    ActionName, Bottleneck, CapacityMap, DayWait, DeclaredAction, Job, JobId, Maintenance, RuleKey,
-    SENDER_PREFIX, Selector, TeamWait, Timestamp, Worker, WorkerId, limits,
+    ActionName, Bottleneck, CapacityMap, DayWait, DeclaredAction, Job, JobId, KeyWait, Maintenance,
+    RuleKey, SENDER_PREFIX, Selector, TeamWait, Timestamp, Worker, WorkerId, limits,
 };
 use crate::state::limiters::Passed;
 use crate::state::{ListKey, Runner, Shape, State};
@@ -91,11 +91,13 @@ pub enum WaitReason {
     },
     /// Its team is at a quota, or at its share of every worker that could run it.
     Team(TeamWait),
-    /// All slots of its concurrency key are taken by jobs that are running or ahead of it.
+    /// One of its concurrency keys holds it back.
     Key {
+        /// The action or the shared limit.
+        of: RuleKey,
         /// The key, truncated.
         key: String,
-        max_running: u32,
+        wait: KeyWait,
     },
     /// A rate limit is exhausted.
     Rate {
@@ -165,9 +167,8 @@ impl fmt::Display for WaitReason {
                 write!(f, "{of} is at its max_running of {max_running}")
             }
             Self::Team(wait) => wait.fmt(f),
-            Self::Key { key, max_running } => {
-                write!(f, "the key {key:?} is at its max_running_per_key of {max_running}")
-            }
+            Self::Key { of: of @ RuleKey::Pool(_), key, wait } => write!(f, "the key {key:?} of {of} {wait}"),
+            Self::Key { key, wait, .. } => write!(f, "the key {key:?} {wait}"),
             Self::Rate { of, .. } => write!(f, "{of} has used up its rate for now"),
             Self::Soon => f.write_str("it is about to be claimed"),
         }
@@ -259,21 +260,12 @@ impl State {
         Waits::new(self).why(job)
     }
 
-    /// Returns the reason of a job that lacks a slot of its concurrency key.
-    pub(super) fn why_parked(&self, job: &Job) -> Option<WaitReason> {
-        let (limit, parameters) = (self.queue.per_key(&job.spec.action)?, job.worded_parameters());
-        let key = limit.pieces(parameters.as_deref()).flat_map(str::chars);
-        let key = key.take(limits::NAME_BYTES_MAX).collect();
-        Some(WaitReason::Key { key, max_running: limit.max_running.get() })
-    }
-
     /// Returns the cluster-wide limit that blocks a job, if any.
     fn why_limited(&self, job: &Job) -> Option<WaitReason> {
         let action = &job.spec.action;
-        if self.queue.is_parked(job) {
-            return self.why_parked(job);
-        }
-        let closed = self.limiters.closed(self.limiters.of(action), &Passed::new(), self.now);
+        let closed = self.why_keyed(job);
+        let closed = closed
+            .or_else(|| self.limiters.closed(self.limiters.of(action), &Passed::new(), self.now));
         let closed = closed.or_else(|| self.why_team_is_full(job));
         closed.or_else(|| self.closed_quota(job).map(WaitReason::Team))
     }

@@ -10,6 +10,8 @@ mod declare;
 mod edits;
 mod fairness;
 mod holds;
+mod key_model;
+mod keys;
 mod limits;
 mod loans;
 mod maintenance;

@@ -172,6 +172,10 @@ pub(crate) fn key_parts(text: &str) -> Result<Vec<KeyPart>, String> {
     let Element(parts) = Element::parse(text).map_err(|error| error.0)?;
     let each = parts.into_iter().map(|part| match part {
         Part::Text(text) => Ok(KeyPart::Text(text)),
+        Part::Parameter(path) if path.split('.').any(str::is_empty) => {
+            Err(format!("{{param:{path}}} has an empty name: write it like {{param:NAME.FIELD}}"))
+        }
+        Part::Parameter(path) if path.contains('.') => Ok(KeyPart::Field(path)),
         Part::Parameter(name) => Ok(KeyPart::Parameter(name)),
         Part::Secret(_) => {
             Err("a key must not contain a secret: use only {param:NAME} and text".to_owned())

@@ -33,6 +33,9 @@ pub(super) const ACTION_RULE_KEYS: &[&str] = &[
     "max_running",
     "concurrency_key",
     "max_running_per_key",
+    "rate_per_key",
+    "burst_per_key",
+    "ordered",
     "rate",
     "burst",
     "uses",
@@ -53,10 +56,13 @@ schema::table! {
     renamed_from: Option<Spanned<String>>,
     max_running: Option<Count> => own.max_running,
     rate: Option<RateValue> => own.rate,
-    burst: Option<Count> = write_burst(&all.own),
-    concurrency_key: Option<Key> = all.per_key.as_ref().map(|per_key| format_key(&per_key.key)),
+    burst: Option<Count> = write_burst(all.own.rate),
+    concurrency_key: Option<Key> = all.per_key.as_ref().map(|it| format_key(&it.key)),
     max_running_per_key: Option<Spanned<Count>> =
         all.per_key.as_ref().filter(|it| it.max_running.get() > 1).map(|it| it.max_running.to_string()),
+    rate_per_key: Option<RateValue> = all.per_key.as_ref().and_then(|it| it.rate.as_ref()).map(RateValue::write),
+    burst_per_key: Option<Count> = all.per_key.as_ref().and_then(|it| write_burst(it.rate)),
+    ordered: Option<bool> = all.per_key.as_ref().and_then(|it| it.is_ordered.then(|| true.to_string())),
     uses: Option<Names<{ limits::USES_MAX }>> => uses,
     prefetch: Option<Count> => prefetch,
     late: Option<Period>,
@@ -67,10 +73,16 @@ schema::table! {
 
 schema::table! {
     /// A `[limits.NAME]` table.
-    pub(super) struct LimitTable for limit: Limit, default Limit::default();
-    max_running: Option<Count> => max_running,
-    rate: Option<RateValue> => rate,
-    burst: Option<Count> = write_burst(limit),
+    pub(super) struct LimitTable for all: ActionLimits, default ActionLimits::default();
+    max_running: Option<Count> => own.max_running,
+    rate: Option<RateValue> => own.rate,
+    burst: Option<Count> = write_burst(all.own.rate),
+    concurrency_key: Option<Key> = all.per_key.as_ref().map(|it| format_key(&it.key)),
+    max_running_per_key: Option<Spanned<Count>> =
+        all.per_key.as_ref().filter(|it| it.max_running.get() > 1).map(|it| it.max_running.to_string()),
+    rate_per_key: Option<RateValue> = all.per_key.as_ref().and_then(|it| it.rate.as_ref()).map(RateValue::write),
+    burst_per_key: Option<Count> = all.per_key.as_ref().and_then(|it| write_burst(it.rate)),
+    ordered: Option<bool> = all.per_key.as_ref().and_then(|it| it.is_ordered.then(|| true.to_string())),
 }
 
 schema::table! {
@@ -116,7 +128,13 @@ pub(super) fn keys(rule: &Rule) -> String {
                 && notifier.storm_within == STORM_WITHIN_DEFAULT;
             keys.add("storm", (!is_default).then(|| Storm::write(notifier).into_inline()));
         }
-        Rule::Pool(_, limit) => keys = LimitTable::write(limit),
+        Rule::Pool(_, own, per_key) => {
+            keys = LimitTable::write(&ActionLimits {
+                own: *own,
+                per_key: per_key.clone(),
+                ..ActionLimits::default()
+            });
+        }
         Rule::Limits(_, all) => {
             // The action's `application` implies that limit.
             let mut all = all.clone();
@@ -142,37 +160,54 @@ pub(super) fn of_action(
     value: Spanned<DeValue<'_>>,
     errors: &mut Vec<KeyError>,
 ) -> Option<(ActionLimits, Alerts)> {
-    let has_key = value.get_ref().get("concurrency_key").is_some();
     let prefetch = value.get_ref().get("prefetch").map(Spanned::span);
-    check_burst_has_rate(path, &value, errors);
+    check_required_keys(path, &value, errors);
     let mut raw = table::<ActionTable>(path, value, errors)?.value;
     if let Some(name) = &raw.renamed_from
         && let Err(err) = is_name("action", name.get_ref(), &name.span())
     {
         errors.push(KeyError::new(&err.place, &format!("{path}.renamed_from: {}", err.message)));
     }
-    if let Some(count) = &raw.max_running_per_key {
-        let mut err = |what: &str| {
-            errors
-                .push(KeyError::new(&count.span(), &format!("{path}.max_running_per_key: {what}")));
-        };
-        let (found, most) = (count.get_ref().0.get(), limits::RUNNING_PER_KEY_MAX);
-        if !has_key {
-            err("this requires a concurrency key: add `concurrency_key = \"{param:NAME}\"`");
-        } else if found > most {
-            err(&format!("{found} is out of range: expected 1 to {most}"));
-        }
-    }
     let ActionTable { burst, late, slow, expect_every, .. } = raw;
     let alerts = AlertsTable { late, slow, expect_every, notify: raw.notify.take() };
-    let max_running = raw.max_running_per_key.take().read().unwrap_or(NonZeroU32::MIN);
-    let per_key = raw.concurrency_key.take().map(|key| PerKey { key: key.0, max_running });
+    let (key, count) = (raw.concurrency_key.take(), raw.max_running_per_key.take());
+    let rate = with_burst(raw.rate_per_key.take().read(), raw.burst_per_key);
+    let per_key = per_key(path, key, count, rate, raw.ordered, errors);
     let mut limits = raw.read(ActionLimits { per_key, ..ActionLimits::default() });
-    limits.own = with_burst(limits.own, burst);
+    limits.own.rate = with_burst(limits.own.rate, burst);
     if let Some((place, what)) = prefetch.zip(prefetch_problem(&limits, action)) {
         errors.push(KeyError::new(&place, &format!("{path}.prefetch: {what}")));
     }
     Some((limits, alerts.read(Alerts::default())))
+}
+
+/// Combines the keys that limit each concurrency key.
+fn per_key(
+    path: &str,
+    key: Option<Key>,
+    count: Option<Spanned<Count>>,
+    rate: Option<Rate>,
+    ordered: Option<bool>,
+    errors: &mut Vec<KeyError>,
+) -> Option<PerKey> {
+    let is_ordered = ordered == Some(true);
+    if let Some(count) = &count {
+        let (found, most) = (count.get_ref().0.get(), limits::RUNNING_PER_KEY_MAX);
+        let problem = if is_ordered && found > 1 {
+            Some("the jobs of an `ordered` key run one at a time: remove one of the two".to_owned())
+        } else {
+            (found > most).then(|| format!("{found} is out of range: expected 1 to {most}"))
+        };
+        let error =
+            |what| KeyError::new(&count.span(), &format!("{path}.max_running_per_key: {what}"));
+        errors.extend(problem.map(error));
+    }
+    Some(PerKey {
+        key: key?.0,
+        max_running: count.read().unwrap_or(NonZeroU32::MIN),
+        rate,
+        is_ordered,
+    })
 }
 
 /// Returns why an action cannot have its `prefetch`.
@@ -200,36 +235,53 @@ pub(super) fn limit(
     path: &str,
     value: Spanned<DeValue<'_>>,
     errors: &mut Vec<KeyError>,
-) -> Option<Limit> {
+) -> Option<(Limit, Option<PerKey>)> {
     let what = match value.get_ref().as_table() {
         None => {
             "expected a [limits.NAME] table for each shared limit; request limits belong in a replica's \
              own configuration"
         }
-        Some(keys) if keys.is_empty() => "the limit is empty: add `max_running` or `rate`",
+        Some(keys) if keys.is_empty() => {
+            "the limit is empty: add `max_running`, `rate` or `concurrency_key`"
+        }
         Some(_) => {
-            check_burst_has_rate(path, &value, errors);
+            check_required_keys(path, &value, errors);
             let raw = table::<LimitTable>(path, value, errors)?.value;
-            let burst = raw.burst;
-            return Some(with_burst(raw.read(Limit::default()), burst));
+            let rate = with_burst(raw.rate_per_key.read(), raw.burst_per_key);
+            let (key, count) = (raw.concurrency_key, raw.max_running_per_key);
+            let per_key = per_key(path, key, count, rate, raw.ordered, errors);
+            let rate = with_burst(raw.rate.read(), raw.burst);
+            return Some((Limit { max_running: raw.max_running.read(), rate }, per_key));
         }
     };
     errors.push(KeyError::new(&value.span(), &format!("{path}: {what}")));
     None
 }
 
-fn with_burst(limit: Limit, burst: Option<Count>) -> Limit {
-    Limit { rate: limit.rate.map(|rate| Rate { burst: burst.read(), ..rate }), ..limit }
+fn with_burst(rate: Option<Rate>, burst: Option<Count>) -> Option<Rate> {
+    rate.map(|rate| Rate { burst: burst.read(), ..rate })
 }
 
-fn write_burst(limit: &Limit) -> Option<String> {
-    Some(limit.rate?.burst?.to_string())
+fn write_burst(rate: Option<Rate>) -> Option<String> {
+    Some(rate?.burst?.to_string())
 }
 
-fn check_burst_has_rate(path: &str, table: &Spanned<DeValue<'_>>, errors: &mut Vec<KeyError>) {
-    if let (Some(burst), None) = (table.get_ref().get("burst"), table.get_ref().get("rate")) {
-        let what = format!("{path}.burst: this requires a rate: add one like `rate = \"30/m\"`");
-        errors.push(KeyError::new(&burst.span(), &what));
+/// Reports the keys of a limit that have no effect without another one.
+fn check_required_keys(path: &str, table: &Spanned<DeValue<'_>>, errors: &mut Vec<KeyError>) {
+    let no_key = "a concurrency key: add `concurrency_key = \"{param:NAME}\"`";
+    for (key, required, what) in [
+        ("burst", "rate", "a rate: add one like `rate = \"30/m\"`"),
+        ("burst_per_key", "rate_per_key", "a rate: add one like `rate_per_key = \"30/m\"`"),
+        ("max_running_per_key", "concurrency_key", no_key),
+        ("rate_per_key", "concurrency_key", no_key),
+        ("ordered", "concurrency_key", no_key),
+    ] {
+        // `ordered = false` overrides the default of an application.
+        let found = table.get_ref().get(key).filter(|it| it.get_ref().as_bool() != Some(false));
+        if let (Some(found), None) = (found, table.get_ref().get(required)) {
+            errors
+                .push(KeyError::new(&found.span(), &format!("{path}.{key}: this requires {what}")));
+        }
     }
 }
 

@@ -53,7 +53,7 @@ impl File {
         let uses = if let Some(Rule::Limits(_, limits)) = rule { Some(&limits.uses) } else { None };
         let has_slots = |name: &&String| {
             let rule = self.rules.get(&RuleKey::Pool((*name).clone()));
-            !matches!(rule, Some(Rule::Pool(_, limit)) if limit.max_running.is_none())
+            !matches!(rule, Some(Rule::Pool(_, limit, None)) if limit.max_running.is_none())
         };
         uses.into_iter().flatten().filter(has_slots).map(|name| Awaited::Limit(name))
     }

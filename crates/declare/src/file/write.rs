@@ -40,7 +40,7 @@ fn write_tables(text: &mut String, file: &File, prefix: &str) {
                 let sender = file.senders.get(name).map_or_default(Sender::definition);
                 table(&header("notifiers", name), &(sender + &keys()));
             }
-            Rule::Pool(name, _) => match name.strip_prefix(APPLICATION_LIMIT_PREFIX) {
+            Rule::Pool(name, ..) => match name.strip_prefix(APPLICATION_LIMIT_PREFIX) {
                 Some(application) => table(&header("applications", application), &keys()),
                 None => table(&header("limits", name), &keys()),
             },

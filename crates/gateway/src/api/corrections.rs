@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use stint_core::{
-    Command, DefaultedFields, Feature, Job, JobId, JobSpec, NewJob, Parameters, Refusal, Reply,
-    Span, Timestamp,
+    Command, DefaultedFields, Feature, Job, JobId, JobSpec, KeyWait, NewJob, Parameters, Refusal,
+    Reply, Span, Timestamp, WaitReason,
 };
 use stint_proto::v0;
 
@@ -153,7 +153,15 @@ impl Api {
         }
         // A correction of work that has never run leaves it the time that its submitter chose.
         let has_run = job.chain_for_retry().attempts > 0;
-        if !has_time && !is_update && (has_run || !has_parameters) && job.claimable_at() > now {
+        let is_held = || {
+            let reason = self.replica.with_state(|state| state.why_waiting(job));
+            matches!(reason, Some(WaitReason::Key { wait: KeyWait::Held(_), .. }))
+        };
+        if !has_time
+            && !is_update
+            && (has_run || !has_parameters)
+            && (job.claimable_at() > now || is_held())
+        {
             delay = Some(Span::ZERO);
         }
         let changes = has_parameters || at.is_some() || delay.is_some();

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use stint_core::{Accepted, Job, JobId, JobSpec, Notification, Policy, State, WaitReason};
+use stint_core::{Accepted, Job, JobId, JobSpec, KeyWait, Notification, Policy, State, WaitReason};
 use stint_proto::v0;
 
 use super::jobs::JobView;
@@ -125,8 +125,11 @@ impl Caller {
         state: &State,
         mut reason: Option<WaitReason>,
     ) -> Option<WaitReason> {
-        if let Some(WaitReason::CapacityInUse { by, .. } | WaitReason::Reserved { by }) =
-            &mut reason
+        if let Some(
+            WaitReason::CapacityInUse { by, .. }
+            | WaitReason::Reserved { by }
+            | WaitReason::Key { wait: KeyWait::Order(by), .. },
+        ) = &mut reason
         {
             by.retain(|id| state.job(*id).is_some_and(|job| self.may_see_id(state, job)));
         }

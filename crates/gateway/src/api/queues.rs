@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use stint_core::{ActionName, Command, QueueStatus, Span, Subject, WaitReason, Waits};
+use stint_core::{ActionName, Command, KeyBacklog, QueueStatus, Span, Subject, WaitReason, Waits};
 
 use super::{Api, ApiError, Caller};
 use crate::limits::{NAMES_STEP, RATE_STEP};
@@ -14,6 +14,7 @@ pub(crate) struct Backlog {
     pub(crate) unresolved: usize,
     pub(crate) limit: Option<WaitReason>,
     pub(crate) throughput: Throughput,
+    pub(crate) keys: Vec<KeyBacklog>,
 }
 
 impl Api {
@@ -103,7 +104,11 @@ impl Api {
         {
             throughput.empty_in_seconds = rates.empty_in(queue, usual, now);
         }
-        Backlog { unresolved, limit, throughput }
+        Backlog { unresolved, limit, throughput, keys: Vec::new() }
+    }
+
+    pub(crate) fn key_backlogs(&self, action: &str) -> Vec<KeyBacklog> {
+        self.replica.scan_state(|state| state.key_backlogs(action))
     }
 
     /// Pauses a queue. Pausing it again replaces the user and the reason.

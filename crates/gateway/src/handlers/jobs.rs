@@ -175,11 +175,16 @@ impl Call {
         request: v0::ListQueuesRequest,
     ) -> Result<Items<v0::Queue>> {
         let (api, caller) = self.authorize(Resource::Any).await?;
-        let queues = api.list_queues(caller, &request.after).await?;
+        let mut queues = api.list_queues(caller, &request.after).await?;
+        queues.retain(|queue| request.action.is_empty() || queue.action == request.action);
+        let named = queues.iter().find(|queue| queue.action == request.action);
+        let keys = named.map_or_default(|queue| api.key_backlogs(&queue.action));
         let (usual, api) = (api.long_durations(&queues).await?, Arc::clone(api));
         let limits = api.queue_limits(&queues);
         Ok(Box::new(queues.into_iter().zip(limits).map(move |(queue, limit)| {
-            shape::queue(&queue, &api.backlog(&queue, limit, usual.get(&queue.action).copied()))
+            let mut backlog = api.backlog(&queue, limit, usual.get(&queue.action).copied());
+            backlog.keys.clone_from(&keys);
+            shape::queue(&queue, &backlog)
         })))
     }
 

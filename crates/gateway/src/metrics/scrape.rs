@@ -124,20 +124,26 @@ fn disk(page: &mut Page, status: &ClusterStatus) {
 
 /// Adds gauges of the applied cluster state.
 fn cluster(page: &mut Page, state: &State, now: Timestamp, jobs: &mut Jobs) {
-    let mut due: BTreeMap<String, (f64, f64)> =
-        jobs.by_action.keys().map(|action| (action.clone(), (0.0, 0.0))).collect();
+    let mut due: BTreeMap<String, (f64, f64, f64)> =
+        jobs.by_action.keys().map(|action| (action.clone(), (0.0, 0.0, 0.0))).collect();
     for (action, count, since) in state.due_by_action() {
         let age = seconds_between(since, now);
         // Register the action, so that its series stay present when its queue is empty.
         jobs.for_action(action);
-        let (sum, oldest) = due.entry(jobs.name(action).to_owned()).or_default();
+        let (sum, oldest, startable) = due.entry(jobs.name(action).to_owned()).or_default();
         *sum += number(count);
+        *startable += number(state.startable_count(action));
         *oldest = oldest.max(age);
     }
-    let ages = due.iter().map(|(action, (_, age))| (action.clone(), *age));
-    let counts = due.iter().map(|(action, (count, _))| (action.clone(), *count));
+    let ages = due.iter().map(|(action, (_, age, _))| (action.clone(), *age));
+    let counts = due.iter().map(|(action, (count, ..))| (action.clone(), *count));
     page.by("stint_jobs_due", "action", counts);
     page.by("stint_jobs_due_age_seconds", "action", ages);
+    page.by(
+        "stint_jobs_startable",
+        "action",
+        due.iter().map(|(action, it)| (action.clone(), it.2)),
+    );
     page.one("stint_restore_pending", if state.restore().is_some() { 1.0 } else { 0.0 });
     let planned = state.maintenances().filter(|it| !it.is_restore());
     let held = planned.flat_map(|it| state.held_counts(it));

@@ -1,6 +1,6 @@
 //! Converts queues to messages.
 
-use stint_core::{QueueStatus, WaitReason};
+use stint_core::{KeyWait, QueueStatus, WaitReason};
 use stint_proto::v0;
 
 use super::timestamp;
@@ -23,11 +23,33 @@ pub(crate) fn queue(queue: &QueueStatus, backlog: &Backlog) -> v0::Queue {
         arrivals_per_minute: backlog.throughput.arrivals_per_minute,
         completions_per_minute: backlog.throughput.completions_per_minute,
         empty_in_seconds: backlog.throughput.empty_in_seconds,
-        limited_by: match &backlog.limit {
-            None => String::new(),
-            Some(WaitReason::Soon) => "the workers take jobs as fast as they can".to_owned(),
-            Some(reason) => reason.to_string(),
-        },
+        limited_by: limited_by(backlog.limit.as_ref()),
         oldest_due: queue.oldest_due.map(timestamp),
+        keys: Vec::from_iter(backlog.keys.iter().map(|it| v0::KeyBacklog {
+            key: it.key.clone(),
+            due: count(it.due),
+            running: count(it.running),
+            limited_by: limited_by(it.reason.as_ref()),
+        })),
+    }
+}
+
+fn limited_by(reason: Option<&WaitReason>) -> String {
+    match reason {
+        None => String::new(),
+        Some(WaitReason::Soon) => "the workers take jobs as fast as they can".to_owned(),
+        Some(reason) => reason.to_string(),
+    }
+}
+
+pub(super) fn key_wait(wait: &KeyWait, detail: v0::WaitDetail) -> v0::WaitDetail {
+    match wait {
+        KeyWait::Slots(max) => v0::WaitDetail { max_running: Some(*max), ..detail },
+        KeyWait::Rate(at) | KeyWait::Held(at) => {
+            v0::WaitDetail { until: Some(timestamp(*at)), ..detail }
+        }
+        KeyWait::Order(jobs) => {
+            v0::WaitDetail { job_ids: jobs.iter().map(ToString::to_string).collect(), ..detail }
+        }
     }
 }

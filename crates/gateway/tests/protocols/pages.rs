@@ -73,7 +73,10 @@ async fn large_worker_and_queue_lists_are_paged_over_grpc() {
     let mut client = QueuesClient::new(channel(&cluster).await);
     let (mut after, mut queues, mut messages) = (String::new(), Vec::new(), 0);
     loop {
-        let part = client.list_queues(v0::ListQueuesRequest { after }).await.expect("a list");
+        let part = client
+            .list_queues(v0::ListQueuesRequest { after, action: String::new() })
+            .await
+            .expect("a list");
         let part = part.into_inner();
         assert!(!part.queues.is_empty());
         queues.extend(part.queues.into_iter().map(|queue| queue.action));

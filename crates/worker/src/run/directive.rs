@@ -13,6 +13,7 @@ pub(super) fn parse(line: &str) -> Option<Result<ExitCause, String>> {
     let cause = match *words {
         ["no-retry"] => Some(ExitCause::NoRetry),
         ["retry-after", delay] => span(delay).map(ExitCause::RetryAfter),
+        ["retry-after", delay, "hold-key"] => span(delay).map(ExitCause::HoldKey),
         ["snooze", delay] => span(delay).map(ExitCause::Snooze),
         _ => None,
     };
@@ -26,6 +27,11 @@ pub(super) fn parse(line: &str) -> Option<Result<ExitCause, String>> {
 pub(super) fn note(cause: &ExitCause) -> Option<String> {
     if let ExitCause::RetryAfter(delay) = cause {
         Some(format!("the job asked to delay its retry by {}", delay.in_seconds()))
+    } else if let ExitCause::HoldKey(delay) = cause {
+        Some(format!(
+            "the job asked to delay its retry by {}, and to hold its concurrency key if it has one",
+            delay.in_seconds()
+        ))
     } else if let ExitCause::Snooze(delay) = cause {
         Some(format!("the job asked to snooze for {}", delay.in_seconds()))
     } else {

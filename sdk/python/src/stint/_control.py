@@ -29,6 +29,11 @@ class Delayed(Exception):
 class RetryAfter(Delayed):
     """Fails the job. If it has a retry left, that is due after `delay` instead of the action's backoff."""
 
+    def __init__(self, delay: values.Delay, reason: str = "", *, hold_key: bool = False) -> None:
+        """With `hold_key`, no job with the same concurrency key starts during the delay."""
+        super().__init__(delay, reason)
+        self.hold_key = hold_key
+
 
 class Snooze(Delayed):
     """Runs the same job again after `delay`. This is not a failure, and uses no retry."""
@@ -55,7 +60,7 @@ def directive(error: BaseException) -> str:
         case NoRetry():
             return "::stint-no-retry\n"
         case RetryAfter():
-            return f"::stint-retry-after {control.delay}\n"
+            return f"::stint-retry-after {control.delay}{' hold-key' if control.hold_key else ''}\n"
         case Snooze():
             return f"::stint-snooze {control.delay}\n"
     return ""

@@ -73,7 +73,7 @@ class Function(Submitter[P, R], Generic[P, R, C]):
     @functools.cached_property
     def signature(self) -> Signature:
         """The signature, read lazily because annotations may name classes that are defined after the function."""
-        key_names = re.findall(r"\{param:(\w+)\}", str(self.keys.get("concurrency_key")))
+        key_names = re.findall(r"\{param:(\w+)[.}]", str(self.keys.get("concurrency_key")))
         is_exact = self._is_exact
         if is_exact is None and (project := project_of(self.function)):
             is_exact = project.exact_arguments

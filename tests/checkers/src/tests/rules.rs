@@ -34,7 +34,7 @@ pub(super) fn exceed_max_running(history: &mut History) {
 }
 
 pub(super) fn exceed_per_key_limit(history: &mut History) {
-    claim_two(history, Limit::default(), Some(PerKey { key: Vec::new(), max_running: ONE }));
+    claim_two(history, Limit::default(), Some(PerKey::new(Vec::new(), ONE)));
 }
 
 pub(super) fn exceed_rate(history: &mut History) {

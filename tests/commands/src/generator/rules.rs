@@ -42,14 +42,14 @@ impl Generator<'_> {
         let pools =
             (0..self.count(0..=1, limits::USES_MAX)).map(|n| self.named(&format!("pool{n}")));
         let uses: BTreeSet<_> = pools.collect();
-        let part =
-            |_| self.one_of(&[KeyPart::Parameter("a".to_owned()), KeyPart::Text(self.user())]);
-        let per_key = self.maybe(3, || PerKey {
-            key: (0..self.count(1..=2, limits::KEY_PARTS_MAX)).map(part).collect(),
-            max_running: self.positive(2, limits::RUNNING_PER_KEY_MAX),
-        });
-        let mut changes: Vec<_> =
-            uses.iter().map(|name| put(Rule::Pool(name.clone(), self.limit()))).collect();
+        let per_key = self.maybe(3, || self.per_key());
+        let shared = |n: usize| {
+            let is_keyed = self.has_key_turns() && self.one_in(if n == 0 { 2 } else { 64 });
+            is_keyed.then(|| self.per_key())
+        };
+        let pool =
+            |(n, name): (usize, &String)| put(Rule::Pool(name.clone(), self.limit(), shared(n)));
+        let mut changes: Vec<_> = uses.iter().enumerate().map(pool).collect();
         let prefetch =
             self.uses(Feature::Prefetch, 2).then(|| self.positive(4, SeriesPlace::JOBS_MAX));
         changes.push(put(Rule::Limits(
@@ -87,6 +87,27 @@ impl Generator<'_> {
         if self.one_in(4) {
             self.declare(self.put_limits(spec.action));
         }
+    }
+
+    pub(super) fn has_key_turns(&self) -> bool {
+        self.state().level().supports(stint_core::Feature::KeyTurns)
+    }
+
+    fn per_key(&self) -> PerKey {
+        let part =
+            |_| self.one_of(&[KeyPart::Parameter("a".to_owned()), KeyPart::Text(self.user())]);
+        let mut per_key = PerKey::new(
+            (0..self.count(1..=2, limits::KEY_PARTS_MAX)).map(part).collect(),
+            self.positive(2, limits::RUNNING_PER_KEY_MAX),
+        );
+        if self.has_key_turns() {
+            per_key.rate = self.limit().rate;
+            per_key.is_ordered = per_key.max_running.get() == 1 && self.one_in(2);
+            if let Some(first) = per_key.key.first_mut().filter(|_| self.one_in(4)) {
+                *first = KeyPart::Field("a.0".to_owned());
+            }
+        }
+        per_key
     }
 
     fn limit(&self) -> Limit {

@@ -130,6 +130,9 @@ impl Generator<'_> {
         if self.uses(Feature::RetryControl, 4) {
             return match self.below(6) {
                 0 => of(ExitCause::NoRetry, 1),
+                1 if self.has_key_turns() && self.one_in(2) => {
+                    of(ExitCause::HoldKey(self.span()), 1)
+                }
                 1 => of(ExitCause::RetryAfter(self.span()), 1),
                 2 => of(ExitCause::BadResult(self.text(limits::REASON_BYTES_MAX + 200)), 0),
                 _ => of(ExitCause::Snooze(self.span()), 1),

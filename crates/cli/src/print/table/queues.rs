@@ -11,6 +11,18 @@ use crate::print::{plain, table_of};
 
 /// Formats queues. Scripts get all columns, and people a narrower table.
 pub(crate) fn queues(queues: &[v0::Queue], is_for_people: bool) -> String {
+    let (table, mut keys) =
+        (figures(queues, is_for_people), queues.iter().flat_map(|it| &it.keys).peekable());
+    if keys.peek().is_none() {
+        return table;
+    }
+    let rows = keys.map(|it| {
+        [or_dash(&it.key), it.due.to_string(), it.running.to_string(), or_dash(&it.limited_by)]
+    });
+    format!("{}\n\n{}", table.trim_end(), table_of(&["key", "due", "running", "limited by"], rows))
+}
+
+fn figures(queues: &[v0::Queue], is_for_people: bool) -> String {
     if is_for_people {
         let head = [
             "action",

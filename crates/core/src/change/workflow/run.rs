@@ -39,7 +39,7 @@ pub(crate) fn start(state: &mut State, events: &mut Events, id: JobId) -> bool {
         job.flow_mut().started_at = Some(now);
     });
     let Some(job) = job else { return false };
-    state.limiters.count_start(&job.spec.action, now);
+    state.count_start(&job);
     state.record_turn_of_run(&job.spec.action);
     state.consequences.defer(ConsequenceKind::Review.of(id));
     events.push(Event::Started(job));

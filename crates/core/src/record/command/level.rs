@@ -1,8 +1,8 @@
 //! The commands that need a feature level above the floor.
 
 use crate::record::{
-    ActionOffer, BackfillChange, Bulk, Command, DeclaredChange, ExitCause, Feature, MembersChange,
-    NewJob, ValueRules,
+    ActionOffer, BackfillChange, Bulk, Command, DeclaredChange, ExitCause, Feature, KeyPart,
+    MembersChange, NewJob, Rule, ValueRules,
 };
 
 impl Command {
@@ -14,6 +14,11 @@ impl Command {
         }
         if let Self::ReportWaits(_) = self {
             return Some(Feature::StoredWaits);
+        }
+        if let Self::Declare(new) = self
+            && new.changes.iter().any(needs_key_turns)
+        {
+            return Some(Feature::KeyTurns);
         }
         if let Self::Members(change) = self
             && let MembersChange::Assign { .. } | MembersChange::Forget { .. } = **change
@@ -64,6 +69,14 @@ impl Command {
 fn has_value_rules(offer: &ActionOffer) -> bool {
     let mut steps = offer.workflow.iter().flat_map(|it| it.steps());
     offer.values != ValueRules::default() || steps.any(|it| !it.encodings.is_empty())
+}
+
+fn needs_key_turns(change: &DeclaredChange) -> bool {
+    let DeclaredChange::PutRule(rule) = change else { return false };
+    rule.per_key().is_some_and(|it| {
+        let has_field = it.key.iter().any(|part| matches!(part, KeyPart::Field(_)));
+        has_field || it.rate.is_some() || it.is_ordered || matches!(**rule, Rule::Pool(..))
+    })
 }
 
 fn needs_lasting_work(job: &NewJob) -> bool {

@@ -1,4 +1,4 @@
-//! The limits of loans, reservations and the order of the queue.
+//! The limits of loans, reservations, keys and the order of the queue.
 
 use crate::record::Span;
 
@@ -40,3 +40,22 @@ pub const CONCURRENCY_MAX: u32 = 4_096;
 
 /// The subqueues of other actions after which a claim stops searching for more jobs for its shared processes.
 pub const SKIPPED_PER_FILL_MAX: usize = 64;
+
+/// The most keys without jobs whose buckets and holds a limit remembers, in about 60 MiB. Beyond that, it forgets those
+/// that would end first.
+pub const IDLE_KEYS_MAX: usize = 500_000;
+
+/// The most keys that open or are forgotten before an entry's command, and again after it.
+pub const KEY_TIMERS_PER_ENTRY_MAX: usize = 2_048;
+
+/// The most keys in one record of a checkpoint.
+pub const KEYS_PER_RECORD_MAX: usize = 1_024;
+
+/// The groups into which the jobs of a key are divided by the code that they need. Each start visits all of them.
+pub const KEY_GROUPS_MAX: u64 = 61;
+
+/// The keys with the largest backlogs that a queue shows.
+pub const KEYS_SHOWN_MAX: usize = 10;
+
+/// The most jobs with keys that are examined to count those that could start.
+pub const STARTABLE_SCANNED_MAX: usize = 10_000;

@@ -66,6 +66,16 @@ impl<'a> JsonReader<'a> {
     }
 }
 
+/// Returns the field that `NAME.FIELD.FIELD` selects in the parameter `NAME`, which `get` looks up. A string loses its quotes.
+pub(crate) fn json_field<'a>(
+    path: &str,
+    get: impl FnOnce(&str) -> Option<&'a str>,
+) -> Option<Cow<'a, str>> {
+    let (name, fields) = path.split_once('.')?;
+    let fields: Vec<_> = fields.split('.').map(str::to_owned).collect();
+    JsonReader::default().value_at(get(name)?, &fields).ok()
+}
+
 /// Splits a JSON array into the JSON texts of its items.
 pub(crate) fn items_of(text: &str) -> Result<Vec<&str>, Phrase> {
     let items: Vec<&RawValue> = from_str(text).map_err(|_| Phrase::not_array(&excerpt(text)))?;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::record::{
     ActionName, Cron, CronId, Job, JobId, Priority, SENDER_PREFIX, Status, Timestamp, WorkerId,
+    json_field,
 };
 
 /// The conditions that a listed job must meet. `None` matches any job.
@@ -37,7 +38,7 @@ pub struct Filter {
     pub parent: Option<JobId>,
     /// Only jobs of this cron.
     pub cron: Option<CronId>,
-    /// Only jobs with this text in their parameters. `a=1 b=2` matches whole names and values. Case is ignored.
+    /// Only jobs with this text in their parameters. `a=1 b.field=2` matches whole values. Case counts only in a field.
     pub text: Option<String>,
     /// Only jobs of this priority.
     pub priority: Option<Priority>,
@@ -163,16 +164,19 @@ fn within(
 
 fn has_text(job: &Job, text: &str) -> bool {
     let Some(parameters) = job.worded_parameters() else { return false };
-    let text = text.to_lowercase();
     let shown: Vec<String> =
         parameters.iter().map(|(name, value)| format!("{name}={value}").to_lowercase()).collect();
     let is_name = |name: &str| {
         !name.is_empty() && name.chars().all(|it| it.is_alphanumeric() || "_-.".contains(it))
     };
-    if text.split_once('=').is_some_and(|(name, _)| is_name(name)) {
-        shown.contains(&text)
-            || text.split_whitespace().all(|pair| shown.iter().any(|it| it == pair))
-    } else {
-        shown.join(" ").contains(&text)
-    }
+    let has_field = |(path, value): (&str, &str)| {
+        json_field(path, |name| parameters.get(name)).is_some_and(|found| found == value)
+    };
+    let has = |pair: &str| {
+        shown.contains(&pair.to_lowercase()) || pair.split_once('=').is_some_and(has_field)
+    };
+    let is_pair = text.split_once('=').is_some_and(|(name, _)| is_name(name));
+    has(text)
+        || text.contains('=') && text.split_whitespace().all(has)
+        || !is_pair && shown.join(" ").contains(&text.to_lowercase())
 }

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use super::order::SortBy;
 use super::reserving::Taken;
 use crate::record::{
-    After, CapacityMap, ClaimScope, Feature, Job, JobId, Loan, Parent, RunWait, Span, Timestamp,
-    Worker, limits,
+    After, CapacityMap, ClaimScope, Feature, Job, JobId, KeyWait, Loan, Parent, RunWait, Span,
+    Timestamp, Worker, limits,
 };
 use crate::state::concurrency::ProcessId;
 use crate::state::limiters::Passed;
@@ -235,10 +235,16 @@ impl State {
         let is_spared = |holds: &dyn Fn(&Job) -> bool| lenders.iter().any(|it| it.spares(holds));
         let has_slot = |at: usize| is_spared(&|it| self.limiters.of(&it.spec.action).contains(&at));
         let is_open = |at: usize| self.limiters.closed(&[at], &Passed::new(), self.now).is_none();
-        let has_key = self.queue.keyed.get(action).is_none_or(|keyed| {
-            let key = |it: &Job| keyed.limit.number(it.spec.parameters.as_ref());
-            keyed.free_slots(key(job)) > 0
-                || is_spared(&|it| it.spec.action == *action && key(it) == key(job))
+        let has_key = self.queue.keys.of_job(job).into_iter().all(|(_, keyed, key)| {
+            let holds = |it: &Job| {
+                keyed.actions.contains(&it.spec.action)
+                    && keyed.limit.number(it.spec.parameters.as_ref()) == key
+            };
+            match keyed.wait(key, job.id) {
+                None => true,
+                Some(KeyWait::Slots(_) | KeyWait::Order(_)) => is_spared(&holds),
+                Some(KeyWait::Rate(_) | KeyWait::Held(_)) => false,
+            }
         });
         let team = self.team_of_action(action);
         let is_of_team =

@@ -19,7 +19,7 @@ pub(super) struct OpenJobs {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct QueuedJob {
     pub(super) id: JobId,
-    /// The hash of its concurrency key, or 0.
+    /// The hash of its last concurrency key, or 0.
     pub(super) key: u64,
     /// The hash of its parameters' names.
     names: u64,
@@ -35,6 +35,11 @@ impl QueuedJob {
         let version = job.spec.parameters.as_ref().and_then(Parameters::version);
         let version = version.map(|it| it.min(limits::CODE_VERSION_MAX + 1));
         Self { id: job.id, key, names: bytes.fold(0xcbf2_9ce4_8422_2325, add), version }
+    }
+
+    /// Returns a small number that is the same for jobs that need the same code, and seldom for others.
+    pub(super) fn group(self) -> u64 {
+        (self.names >> 32).wrapping_add(self.version.unwrap_or(0).into()) % limits::KEY_GROUPS_MAX
     }
 }
 
@@ -62,13 +67,9 @@ impl OpenJobs {
         self.all.contains_key(&place)
     }
 
-    pub(super) fn len(&self) -> usize {
-        self.all.len()
-    }
-
     /// Returns the jobs in claim order.
-    pub(super) fn iter(&self) -> impl Iterator<Item = (Order, JobId)> {
-        self.all.iter().map(|(place, job)| (*place, job.id))
+    pub(super) fn entries(&self) -> impl Iterator<Item = (Order, QueuedJob)> {
+        self.all.iter().map(|(place, job)| (*place, *job))
     }
 
     /// Returns the first job and the size of each group, for a bounded number of groups.
@@ -104,11 +105,11 @@ impl OpenJobs {
 }
 
 /// Implements [`OpenJobs::next`]. A search by age visits each priority once.
-pub(super) fn next_by(
-    all: &BTreeMap<Order, QueuedJob>,
+pub(super) fn next_by<T: Copy>(
+    all: &BTreeMap<Order, T>,
     by: SortBy,
     after: Option<Order>,
-) -> Option<(Order, QueuedJob)> {
+) -> Option<(Order, T)> {
     let behind = |after: Option<Order>| {
         let next = all.range((after.map_or(Unbounded, Excluded), Unbounded)).next();
         next.map(|(place, job)| (*place, *job))

@@ -58,6 +58,16 @@ pub(super) const fn with_age(place: Order, age: Order) -> Order {
     (place.0 & !TIME_MASK | age.0, age.1)
 }
 
+/// Returns the position of a job among the turns of keys, which take the place of its due time.
+pub(super) const fn with_turn(place: Order, turn: u64) -> Order {
+    with_age(place, (turn & TIME_MASK, place.1))
+}
+
+/// Returns the part of a position that comes from its priority.
+pub(super) const fn priority_of(place: Order) -> u64 {
+    place.0 & !TIME_MASK
+}
+
 /// Returns the last position in the priority of `place`.
 pub(super) const fn end_of_priority(place: Order) -> Order {
     (place.0 | TIME_MASK, u64::MAX)
@@ -69,18 +79,23 @@ impl State {
         self.queue.ranking == Ranking::Strict && self.queue.total.with_priority > 0
     }
 
-    /// Returns the older jobs that `picked` would overtake, oldest first. They can all start instead. `oldest` are the
+    /// Returns the older jobs that `picked` would overtake. They can all start instead. `oldest` are the
     /// jobs that the same claim would get by age.
     pub(crate) fn overtaken(&self, picked: &[JobId], oldest: &[JobId]) -> Vec<JobId> {
-        let age = |id: JobId| Some((SortBy::Age.key(self.queue.place(self.jobs.get(&id)?)), id));
-        let queued = oldest.iter().copied().filter(|id| !picked.contains(id));
-        let of_keys = picked.iter().filter_map(|id| {
-            let job = self.jobs.get(id)?;
-            self.queue.keyed.get(&job.spec.action)?.older_parked(job)
-        });
-        let lists = [queued.filter_map(age).collect(), of_keys.filter_map(age).collect()];
-        let lists = lists.into_iter().filter(|all: &BTreeSet<_>| !all.is_empty());
-        lists.min().into_iter().flatten().map(|(_, id)| id).collect()
+        let age = |id: &JobId| Some(SortBy::Age.key(self.queue.place(self.jobs.get(id)?)));
+        let parked = |which| {
+            let all =
+                picked.iter().filter_map(|id| self.queue.older_parked(self.jobs.get(id)?, which));
+            let all: BTreeSet<_> = all.map(|id| (age(&id), id)).collect();
+            all.into_iter().map(|(_, id)| id)
+        };
+        // Several jobs that wait for their second key could compete for their first.
+        let mut lists = [oldest.to_vec(), parked(0).collect(), parked(1).take(1).collect()];
+        for list in &mut lists {
+            list.retain(|id| !picked.contains(id));
+        }
+        let lists = lists.into_iter().filter(|all| !all.is_empty());
+        lists.min_by_key(|all| all.iter().filter_map(age).min()).unwrap_or_default()
     }
 
     /// Counts starts that would overtake older jobs, and returns how many of them go to those instead.
@@ -98,11 +113,14 @@ impl State {
     /// Sorts the queue again after the feature level has risen.
     pub(crate) fn update_ranking(&mut self) {
         let ranking = Ranking::at(self.level);
-        if std::mem::replace(&mut self.queue.ranking, ranking) != ranking {
-            let all = self.index.actions().chain(self.queue.keyed_actions()).cloned();
-            for action in all.collect::<BTreeSet<_>>() {
-                self.requeue_action(&action, self.queue.per_key(&action).cloned());
-            }
+        if self.queue.ranking != ranking {
+            let all: BTreeSet<_> = self.index.actions().cloned().collect();
+            self.requeue_actions(all.iter(), |queue| {
+                queue.ranking = ranking;
+                for keyed in queue.keys.scopes.values_mut() {
+                    keyed.has_turns = ranking == Ranking::Strict;
+                }
+            });
         }
     }
 }

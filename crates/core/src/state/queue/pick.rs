@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Ranking;
 use super::exempt::ExemptSlots;
 use super::heads::{Head, Heads};
+use super::key_waits::Rooms;
 use super::order::SortBy;
 use super::reservation::makes_room;
 use super::reserving::Taken;
@@ -36,8 +37,7 @@ struct Search<'a> {
     taken: Taken,
     shares: ClaimShares<'a>,
     exempt: Option<ExemptSlots<'a>>,
-    /// The free slots of the keys of actions with several subqueues.
-    rooms: BTreeMap<(&'a str, u64), usize>,
+    rooms: Rooms<'a>,
     /// The jobs that it has selected for each shared process.
     shared: BTreeMap<ProcessId, usize>,
     /// Whether it only fills the shared processes that already have a job.
@@ -164,7 +164,7 @@ impl<'a> Search<'a> {
             taken: Taken::on(Some(worker)),
             shares: ClaimShares::default(),
             exempt: None,
-            rooms: BTreeMap::new(),
+            rooms: Rooms::default(),
             shared: BTreeMap::new(),
             is_filling: false,
             skipped: 0,
@@ -181,12 +181,15 @@ impl<'a> Search<'a> {
             // Otherwise drop the whole subqueue: usage only grows during a claim, so its other jobs cannot fit either.
             let process = self.shared_process_for(&head);
             if !self.has_place_in(process) {
+                self.heads.give_up(&head);
                 self.skipped += usize::from(self.is_filling);
                 if self.is_filling && self.skipped > limits::SKIPPED_PER_FILL_MAX {
                     break;
                 }
             } else if self.consider(&head, process.map(|it| it.id)) {
                 self.heads.advance(head);
+            } else {
+                self.heads.give_up(&head);
             }
         }
         self.picked
@@ -244,12 +247,11 @@ impl<'a> Search<'a> {
         if weight > 0 {
             return self.skipped <= limits::SKIPPED_PER_CLAIM_MAX;
         }
-        if let Some(keyed) = head.keyed {
-            let key = head.job.key;
-            let room = self.rooms.entry((action, key)).or_insert_with(|| keyed.free_slots(key));
-            if std::mem::replace(room, room.saturating_sub(1)) == 0 {
-                return true;
-            }
+        if !self.rooms.take(state, action, head.job) {
+            // This claim has filled a key, whose other jobs are parked before the next one.
+            self.skipped += usize::from(state.queue.ranking == Ranking::Strict);
+            return state.queue.ranking != Ranking::Strict
+                || self.skipped <= limits::SKIPPED_PER_CLAIM_MAX;
         }
         if self.exempt.as_mut().is_some_and(|slots| !slots.take(action)) {
             self.unexempt += 1;
@@ -260,7 +262,7 @@ impl<'a> Search<'a> {
         }
         self.taken.take(need, limiters);
         self.shares.take(state, action, need);
-        self.heads.take(action);
+        self.heads.take(head);
         self.picked.jobs.push(id);
         if let Some(process) = process {
             *self.shared.entry(process).or_default() += 1;

@@ -94,11 +94,16 @@ impl State {
     }
 
     fn is_ahead(&self, reservation: &Reservation, job: &Job, by: SortBy) -> bool {
-        let rank = |job: &Job| {
+        let Some(owner) = self.jobs.get(&reservation.job) else { return false };
+        // Between the keys of one limit, the turns decide before the age.
+        let turns = self.queue.turn_of(owner).zip(self.queue.turn_of(job));
+        let turns = turns.filter(|(one, other)| one.0 == other.0);
+        let turns = turns.map_or((0, 0), |(one, other)| (by.key(one.1).0, by.key(other.1).0));
+        let rank = |job: &Job, turn: u64| {
             let is_firm = self.reservations.get(&job.id).is_some_and(|own| self.is_firm(own));
-            (!is_firm, by.key(self.queue.place(job)))
+            (!is_firm, turn, by.key(self.queue.place(job)))
         };
-        self.jobs.get(&reservation.job).is_some_and(|owner| rank(owner) < rank(job))
+        rank(owner, turns.0) < rank(job, turns.1)
     }
 
     /// Like [`Self::is_ahead`], but priority and age do not count between teams, which take turns.
@@ -261,7 +266,7 @@ impl State {
             && self.could_claim(worker, job)
             && own.limits.iter().all(uses)
             && own.capacity.iter().all(|(name, amount)| job.need().amount(name) == amount)
-            && !self.queue.is_parked(job)
+            && self.queue.is_open(job)
             && self.why_team_is_full(job).is_none()
             && self.limit_at_share(&job.spec.action).is_none();
         is_valid.then_some((worker, job))

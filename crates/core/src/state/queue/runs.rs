@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Order;
+use super::{OpenJobs, Order, WaitingLine};
 use crate::record::{ActionName, JobId, OldRule, limits};
 use crate::state::limiters::Passed;
 use crate::state::{Runner, Shape, State};
@@ -52,16 +52,26 @@ impl State {
             // Teams take turns, as they do for workers.
             let account =
                 self.teams.account_for(action).filter(|_| !self.level.replays(OldRule::NoQuotas));
-            Some((account.map(|it| it.last_lease), self.startable_run(action)?))
+            Some((
+                account.map(|it| it.last_lease),
+                self.startable_run(action, |it| &it.open)?,
+                action,
+            ))
         });
-        heads.min().map(|(_, (_, id))| id)
+        let (team, (_, id), action) = heads.clone().min()?;
+        let Some((_, keyed)) = self.queue.turns_of(action) else { return Some(id) };
+        let rivals = heads.filter(|(other, _, it)| *other == team && keyed.actions.contains(*it));
+        let by_turn =
+            rivals.filter_map(|(.., action)| self.startable_run(action, |it| &it.by_turn));
+        Some(by_turn.min().map_or(id, |(_, id)| id))
     }
 
     /// Removes the candidates that cannot start a run now.
     pub(crate) fn set_held_runs_aside(&mut self) {
         let mut open = std::mem::take(&mut self.queue.candidates.open);
-        for action in
-            open.extract_if(.., |action| self.startable_run(action).is_none()).collect::<Vec<_>>()
+        for action in open
+            .extract_if(.., |action| self.startable_run(action, |it| &it.open).is_none())
+            .collect::<Vec<_>>()
         {
             if let Some(limiter) = self.closed_limiter(&action) {
                 self.queue.candidates.held.entry(limiter).or_default().insert(action);
@@ -73,15 +83,21 @@ impl State {
     /// Returns a run that could start although its workflow is no candidate, which is a bug.
     pub(crate) fn overlooked_run(&self) -> Option<JobId> {
         let mut others = self.queue.workflows.difference(&self.queue.candidates.open);
-        others.find_map(|action| self.startable_run(action)).map(|(_, id)| id)
+        others.find_map(|action| self.startable_run(action, |it| &it.open)).map(|(_, id)| id)
     }
 
-    fn startable_run(&self, action: &str) -> Option<(Order, JobId)> {
+    /// Returns the first run that can start, in the order that `jobs` selects.
+    fn startable_run(
+        &self,
+        action: &str,
+        jobs: fn(&WaitingLine) -> &OpenJobs,
+    ) -> Option<(Order, JobId)> {
         if self.is_paused_or_held(action) || self.closed_limiter(action).is_some() {
             return None;
         }
         let shape = Shape { runner: Runner::Cluster, ..Shape::default() };
-        let queued = self.queue.shapes.get(action)?.get(&shape)?.open.iter();
+        let queued = jobs(self.queue.shapes.get(action)?.get(&shape)?).entries();
+        let queued = queued.map(|(place, job)| (place, job.id));
         queued.take(limits::HELD_RUNS_SCANNED_MAX).find(|(_, id)| !self.job_lacks_storage(*id))
     }
 

@@ -1,80 +1,83 @@
-//! The order in which a claim considers subqueues: teams take turns, and each team's jobs keep their queue order.
+//! The order in which a claim considers jobs: teams take turns, and so do the keys of a limit.
 //!
-//! The team that got a lease least recently goes first, so a backlog of one team delays another by at most one job.
-//! Without teams there is a single lane.
+//! The party that was served longest ago goes first, so the backlog of one delays another by at most one job. Each
+//! party's jobs keep their queue order.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Order;
-use crate::record::{LeaseId, TeamName};
-use crate::state::State;
+use super::order::priority_of;
 
-/// The first job of each subqueue, grouped into one lane for each team.
-pub(super) struct Turns<'a, T> {
-    /// The jobs that take no turns and go first: notifications, or all jobs if there are no teams.
-    first: BTreeMap<Order, T>,
-    lanes: BTreeMap<&'a TeamName, Lane<T>>,
-    last_lease: LeaseId,
+/// The jobs that a claim has yet to consider, grouped by the team or key `P`.
+pub(super) struct Turns<P, T> {
+    parties: BTreeMap<P, Party<T>>,
+    /// The parties that have jobs and room.
+    waiting: BTreeSet<(Position, P)>,
+    last_turn: u64,
+    /// Whether a higher priority goes first regardless of the turns.
+    is_by_priority: bool,
 }
 
-struct Lane<T> {
-    heads: BTreeMap<Order, T>,
-    last_lease: LeaseId,
-    /// The number of jobs that the team's `max_running` still allows.
-    free_slots: usize,
+/// A party's priority, its turn and the position of its first job.
+pub(super) type Position = (u64, u64, Order);
+
+struct Party<T> {
+    jobs: BTreeMap<Order, T>,
+    turn: u64,
+    /// The number of jobs that may still start.
+    room: usize,
     taken: u64,
 }
 
-impl<'a, T> Turns<'a, T> {
-    pub(super) const fn new(state: &State) -> Self {
-        Self { first: BTreeMap::new(), lanes: BTreeMap::new(), last_lease: state.last_lease }
+impl<P: Ord + Copy, T> Turns<P, T> {
+    /// Creates turns in which no party has a later one than `last_turn`.
+    pub(super) const fn new(last_turn: u64, is_by_priority: bool) -> Self {
+        Self { parties: BTreeMap::new(), waiting: BTreeSet::new(), last_turn, is_by_priority }
     }
 
-    pub(super) fn insert(&mut self, state: &'a State, action: &str, order: Order, head: T) {
-        let heads = match state.teams.account_for(action) {
-            None => &mut self.first,
-            Some(account) => {
-                let new = || Lane {
-                    heads: BTreeMap::new(),
-                    last_lease: account.last_lease,
-                    free_slots: state.free_slots_of_team(&account.name),
-                    taken: 0,
-                };
-                &mut self.lanes.entry(&account.name).or_insert_with(new).heads
-            }
-        };
-        heads.insert(order, head);
+    /// Adds a job. `new` returns the turn and the room of a party that has had none.
+    pub(super) fn insert(&mut self, of: P, new: impl FnOnce() -> (u64, usize), at: Order, job: T) {
+        self.parties.entry(of).or_insert_with(|| {
+            let (turn, room) = new();
+            Party { jobs: BTreeMap::new(), turn, room, taken: 0 }
+        });
+        self.change(of, |party| party.jobs.insert(at, job));
+    }
+
+    /// Returns the position of the party that is next.
+    pub(super) fn first(&self) -> Option<Position> {
+        self.waiting.first().map(|(position, _)| *position)
     }
 
     /// Removes and returns the next job to consider.
     pub(super) fn pop(&mut self) -> Option<T> {
-        let next = self.first.pop_first().or_else(|| {
-            let open = self.lanes.values_mut();
-            let open = open.filter(|lane| lane.free_slots > 0 && !lane.heads.is_empty());
-            let turn = |lane: &&mut Lane<T>| (lane.last_lease, lane.heads.keys().next().copied());
-            open.min_by_key(turn)?.heads.pop_first()
-        });
-        next.map(|(_, head)| head)
+        let (_, next) = *self.waiting.first()?;
+        self.change(next, |party| party.jobs.pop_first()).flatten().map(|(_, job)| job)
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.first.is_empty() && self.lanes.values().all(|lane| lane.heads.is_empty())
+    /// Returns the number of jobs that were picked for a party.
+    pub(super) fn taken(&self, of: P) -> u64 {
+        self.parties.get(&of).map_or(0, |party| party.taken)
     }
 
-    /// Returns the number of jobs that were picked for the action's team.
-    pub(super) fn taken(&self, state: &'a State, action: &str) -> u64 {
-        let account = state.teams.account_for(action);
-        account.and_then(|it| self.lanes.get(&it.name)).map_or(0, |lane| lane.taken)
+    /// Records that a job was picked, which ends its party's turn.
+    pub(super) fn take(&mut self, of: P) {
+        self.last_turn += 1;
+        let turn = self.last_turn;
+        self.change(of, |it| (it.turn, it.room, it.taken) = (turn, it.room - 1, it.taken + 1));
     }
 
-    /// Records that a job of this action was picked, which ends its team's turn.
-    pub(super) fn take(&mut self, state: &'a State, action: &str) {
-        let account = state.teams.account_for(action);
-        if let Some(lane) = account.and_then(|account| self.lanes.get_mut(&account.name)) {
-            self.last_lease = LeaseId(self.last_lease.0 + 1);
-            lane.last_lease = self.last_lease;
-            lane.free_slots -= 1;
-            lane.taken += 1;
+    fn change<R>(&mut self, of: P, f: impl FnOnce(&mut Party<T>) -> R) -> Option<R> {
+        let (party, is_by_priority) = (self.parties.get_mut(&of)?, self.is_by_priority);
+        let entry = |party: &Party<T>| {
+            let first = *party.jobs.keys().next().filter(|_| party.room > 0)?;
+            Some(((if is_by_priority { priority_of(first) } else { 0 }, party.turn, first), of))
+        };
+        if let Some(before) = entry(party) {
+            self.waiting.remove(&before);
         }
+        let result = f(party);
+        self.waiting.extend(entry(party));
+        Some(result)
     }
 }

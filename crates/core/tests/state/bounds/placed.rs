@@ -148,8 +148,7 @@ fn random_histories_respect_placement_and_never_starve() {
             rng.weighted(&[Overlap::Allow, Overlap::Skip, Overlap::Replace].map(|one| (1, one))),
             1,
         ));
-        let per_key =
-            rng.one_in(3).then(|| PerKey { key: vec![], max_running: 2.try_into().unwrap() });
+        let per_key = rng.one_in(3).then(|| PerKey::new(vec![], 2.try_into().unwrap()));
         let has_limit = per_key.is_some();
         cluster.rule([put(Rule::Limits(
             ACTION.into(),

@@ -145,7 +145,7 @@ fn the_jobs_of_a_lost_series_are_fenced_then_run_alone() {
 fn a_series_counts_against_a_key_that_is_added_later() {
     let mut cluster = backlog(Level::NEWEST, 1, 6);
     let series = cluster.claim(8);
-    let per_key = Some(PerKey { key: Vec::new(), max_running: nonzero(1) });
+    let per_key = Some(PerKey::new(Vec::new(), nonzero(1)));
     cluster.rule([put(Rule::Limits(ACTION.into(), ActionLimits { per_key, ..limits(2) }))]);
     for run in &series {
         assert!(cluster.claim(8).is_empty());

@@ -35,7 +35,7 @@ fn limits_hold_and_never_block_runnable_jobs() {
     let mut reasons = BTreeSet::new();
     for seed in 0..stint_test_rng::seeds(SEEDS) {
         let mut cluster = Cluster::with_notifier(2);
-        let pool = put(Rule::Pool("db".into(), Limit::default()));
+        let pool = put(Rule::Pool("db".into(), Limit::default(), None));
         cluster.rule([pool, notify_rule(action(), by("ops", &[Occasion::Failure]))]);
         let (rng, limits, pending) =
             (Rng::new(seed), Limits::default(), PendingNotifications::default());
@@ -103,6 +103,11 @@ impl Play {
         all.filter(|job| job.is_claimable() && ACTIONS.contains(&job.spec.action.as_str()))
     }
 
+    fn has_key(&self, job: &Job) -> bool {
+        let rule = self.cluster.state.rule(&RuleKey::Limits(job.spec.action.clone()));
+        rule.is_some_and(|it| it.rule.per_key().is_some())
+    }
+
     fn any_job(&mut self, is_fit: fn(&Job) -> bool) -> Option<Arc<Job>> {
         let all = self.cluster.state.jobs().filter(|job| is_fit(job));
         all.max_by_key(|_| self.rng.next()).cloned()
@@ -125,7 +130,7 @@ impl Play {
     }
 
     /// Claims jobs, and checks that the claim starts with the first runnable job and stops only at `max` or
-    /// when none is left. Only a job that is ahead in line and needs several things may hold one back.
+    /// when none is left. Only a job that is ahead in line or in turn and needs several things may hold one back.
     fn claim(&mut self, which: u64) {
         let (worker, max) = (worker(which), nonzero(1 + self.rng.below(4)).get());
         let first = |play: &Self| {
@@ -136,20 +141,29 @@ impl Play {
             let first = may.min_by_key(place);
             let mut ahead =
                 play.waiting().filter(|job| Some(place(job)) < first.as_ref().map(place));
+            let state = &play.cluster.state;
+            let mut reserving = state.reservations().filter_map(|it| state.job(it.job));
+            let has_turn = first.is_some_and(|first| {
+                play.has_key(first) && reserving.any(|it| it.spec.action == first.spec.action)
+            });
             (
                 has.epoch,
                 first.map(|job| job.id),
-                ahead.any(|job| play.cluster.state.may_reserve(job)),
+                ahead.any(|job| play.cluster.state.may_reserve(job)) || has_turn,
             )
         };
         let (epoch, expected, may_be_held) = first(self);
         let is_mixed = self.waiting().any(|job| job.policy.priority != Priority::default());
+        let takes_turns =
+            expected.and_then(|id| self.cluster.state.job(id)).is_some_and(|it| self.has_key(it));
         let overtakes = self.cluster.state.parts().overtakes;
         let events = self.apply(Command::claim(worker, epoch, max));
         let claimed: Vec<_> = events.iter().filter_map(Event::job).map(|job| job.id).collect();
         // The oldest jobs get a share of the starts that priority decides.
         let is_shared = is_mixed && self.cluster.state.parts().overtakes != overtakes;
         let is_first = claimed.first().copied() == expected || is_shared;
+        // `workflows/key_model.rs` checks the turns of keys.
+        let is_first = is_first || takes_turns;
         assert!(may_be_held || is_first, "seed {}", self.seed);
         let has_enough = number(claimed.len()) == u64::from(max);
         let (_, left, may_be_held) = first(self);
@@ -186,15 +200,14 @@ impl Play {
         let key = vec![KeyPart::Parameter(rng.weighted(&[(1, "a"), (1, "b")]).to_owned())];
         let limits = ActionLimits {
             own: Limit { max_running, rate },
-            per_key: (!rng.one_in(4))
-                .then(|| PerKey { key, max_running: nonzero(1 + rng.below(2)) }),
+            per_key: (!rng.one_in(4)).then(|| PerKey::new(key, nonzero(1 + rng.below(2)))),
             uses: rng.one_in(2).then(|| "db".to_owned()).into_iter().collect(),
             prefetch: None,
         };
         let action = rng.weighted(&ACTIONS.map(|action| (1, action))).into();
         let change = match rng.below(8) {
             0 => DeclaredChange::RemoveRule(RuleKey::Limits(action)),
-            1 | 2 => put(Rule::Pool("db".into(), limits.own)),
+            1 | 2 => put(Rule::Pool("db".into(), limits.own, None)),
             _ => put(Rule::Limits(action, limits)),
         };
         self.apply(self.cluster.declare_command("shop", [change]));

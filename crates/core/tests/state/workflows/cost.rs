@@ -149,7 +149,7 @@ impl Cluster {
 
 fn keys(cluster: &mut Cluster, count: u64) {
     let key = vec![KeyPart::Parameter("key".to_owned())];
-    let per_key = Some(PerKey { key, max_running: NonZeroU32::MIN });
+    let per_key = Some(PerKey::new(key, NonZeroU32::MIN));
     let rule = Rule::Limits(WORK.into(), ActionLimits { per_key, ..ActionLimits::default() });
     cluster.declare(vec![DeclaredChange::PutRule(Box::new(rule))]);
     (0..2 * count).for_each(|n| cluster.queue(WORK, n / 2));

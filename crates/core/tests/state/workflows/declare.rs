@@ -61,8 +61,11 @@ fn declarations_that_do_not_fit_together_are_refused() {
         let limits = ActionLimits { uses: ["db".to_owned()].into(), ..ActionLimits::default() };
         rule(Rule::Limits(action.into(), limits))
     };
-    let pool =
-        rule(Rule::Pool("db".to_owned(), Limit { max_running: NonZeroU32::new(2), rate: None }));
+    let pool = rule(Rule::Pool(
+        "db".to_owned(),
+        Limit { max_running: NonZeroU32::new(2), rate: None },
+        None,
+    ));
     let calls = |name, action| put_workflow(name, vec![calling(action, "a", &[])]);
     let wide = (0..16).map(|n| calling("wide", &format!("s{n}"), &[])).collect();
     let over_flow = Step { action: FLOW.into(), ..fan_out("each", "[]", 0) };

@@ -38,7 +38,7 @@ impl Cluster {
         let rule =
             |name: &str, it| DeclaredChange::PutRule(Box::new(Rule::Limits(name.into(), it)));
         let own = Limit { max_running: Some(NonZeroU32::MIN), rate: None };
-        let per_key = Some(PerKey { key: Vec::new(), max_running: NonZeroU32::MIN });
+        let per_key = Some(PerKey::new(Vec::new(), NonZeroU32::MIN));
         let keyed = ActionLimits { per_key, ..ActionLimits::default() };
         let limits = [
             rule("limited-flow", ActionLimits { own, ..ActionLimits::default() }),

@@ -9,7 +9,7 @@ use super::cluster::{Cluster, calling, put_script, put_workflow, step};
 
 pub(super) fn pool(name: &str, count: u32) -> DeclaredChange {
     let limit = Limit { max_running: NonZeroU32::new(count), rate: None };
-    DeclaredChange::PutRule(Box::new(Rule::Pool(name.to_owned(), limit)))
+    DeclaredChange::PutRule(Box::new(Rule::Pool(name.to_owned(), limit, None)))
 }
 
 pub(super) fn uses(action: &str, pool: &str) -> DeclaredChange {

@@ -12,7 +12,8 @@ use super::reservations::with_four_cores;
 /// Creates a cluster in which these actions share one slot, which the returned job holds.
 fn with_holder(users: &[&str]) -> (Cluster, JobId) {
     let mut cluster = with_four_cores(Level::NEWEST);
-    let pool = Rule::Pool("db".to_owned(), Limit { max_running: NonZeroU32::new(1), rate: None });
+    let pool =
+        Rule::Pool("db".to_owned(), Limit { max_running: NonZeroU32::new(1), rate: None }, None);
     let limits = ActionLimits { uses: ["db".to_owned()].into(), ..ActionLimits::default() };
     let rules = users.iter().map(|it| Rule::Limits((*it).into(), limits.clone())).chain([pool]);
     let mut changes: Vec<_> = rules.map(|it| DeclaredChange::PutRule(Box::new(it))).collect();

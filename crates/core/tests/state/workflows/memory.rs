@@ -80,7 +80,7 @@ fn steps_that_hold_all_memory_can_wait_for_a_limit() {
         cluster.declare(vec![
             put("other", ActionOffer::default()),
             put_workflow("holder", vec![Step { action: "other".into(), ..large }]),
-            rule(Rule::Pool("db".to_owned(), limit)),
+            rule(Rule::Pool("db".to_owned(), limit, None)),
             rule(Rule::Limits("holder".into(), limits.clone())),
             rule(Rule::Limits(WORK.into(), limits)),
         ]);

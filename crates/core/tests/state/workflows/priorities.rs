@@ -42,8 +42,7 @@ fn a_higher_priority_overtakes_a_backlog_of_any_age() {
 
 #[test]
 fn the_oldest_jobs_get_one_start_in_ten() {
-    let per_key =
-        Some(PerKey { key: vec![KeyPart::Text("one".to_owned())], max_running: NonZeroU32::MIN });
+    let per_key = Some(PerKey::new(vec![KeyPart::Text("one".to_owned())], NonZeroU32::MIN));
     let keyed = Rule::Limits(WORK.into(), ActionLimits { per_key, ..ActionLimits::default() });
     let rules = [max_running(WORK, 1), DeclaredChange::PutRule(Box::new(keyed))];
     for (urgent, rule) in

@@ -185,7 +185,7 @@ fn a_job_with_two_limits_gets_both() {
         let uses = names.iter().map(|name| (*name).to_owned()).collect();
         Rule::Limits(action.into(), ActionLimits { uses, ..ActionLimits::default() })
     };
-    let pools = ["a", "b"].map(|name| Rule::Pool(name.to_owned(), limit));
+    let pools = ["a", "b"].map(|name| Rule::Pool(name.to_owned(), limit, None));
     let actions = [uses("small", &["a"]), uses("other", &["b"]), uses("large", &["a", "b"])];
     cluster.declare(
         pools.into_iter().chain(actions).map(|it| DeclaredChange::PutRule(Box::new(it))).collect(),

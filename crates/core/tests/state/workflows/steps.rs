@@ -160,8 +160,7 @@ fn waiting_runs_need_no_entries_and_no_claims() {
 fn rates_and_keys_limit_runs() {
     let mut cluster = Cluster::with(vec![step("a", &[])]);
     let rate = Rate { count: NonZeroU32::MIN, per: Span::from_ms(5_000), burst: None };
-    let per_key =
-        PerKey { key: vec![KeyPart::Parameter("x".to_owned())], max_running: NonZeroU32::MIN };
+    let per_key = PerKey::new(vec![KeyPart::Parameter("x".to_owned())], NonZeroU32::MIN);
     let own = Limit { max_running: None, rate: Some(rate) };
     let limits = ActionLimits { own, per_key: Some(per_key), ..ActionLimits::default() };
     cluster.declare(vec![DeclaredChange::PutRule(Box::new(Rule::Limits(FLOW.into(), limits)))]);

@@ -34,7 +34,8 @@ impl Reader {
         for_each(all, "applications", errors, |name, mut value, errors| {
             let path = rule_tables::path("applications", name, errors);
             let limit = split_off(&mut value, &["max_running", "rate", "burst"]);
-            let limit = limit.and_then(|it| rules::limit(&path, it, errors)).unwrap_or_default();
+            let (limit, _) =
+                limit.and_then(|it| rules::limit(&path, it, errors)).unwrap_or_default();
             let wanted = Some(name.get_ref().as_str());
             let start = members.partition_point(|it| application_of(it) < wanted);
             let end = members.partition_point(|it| application_of(it) <= wanted);
@@ -44,7 +45,7 @@ impl Reader {
             }
             let default = RUNNING_DEFAULT.filter(|_| !own.iter().any(|it| has_concurrency(it)));
             let max_running = limit.max_running.or(default);
-            let rule = Rule::Pool(limit_name(name.get_ref()), Limit { max_running, ..limit });
+            let rule = Rule::Pool(limit_name(name.get_ref()), Limit { max_running, ..limit }, None);
             self.rule(rule, &path, name, errors);
         });
     }
@@ -83,7 +84,7 @@ impl Reader {
         for (name, (action, _)) in &self.actions {
             let Some(application) = &action.application.name else { continue };
             let pool = self.rules.get(&RuleKey::Pool(limit_name(application)));
-            let is_lifted = matches!(pool, Some(Rule::Pool(_, it)) if it.max_running.is_none());
+            let is_lifted = matches!(pool, Some(Rule::Pool(_, it, _)) if it.max_running.is_none());
             let empty = Rule::Limits(name.clone(), ActionLimits::default());
             if !action.traits.has_children
                 && let Rule::Limits(_, limits) = self.rules.entry(empty.key()).or_insert(empty)

@@ -115,8 +115,8 @@ impl Reader {
         errors: &mut Vec<KeyError>,
     ) {
         let path = path("limits", name, errors);
-        let Some(limit) = rules::limit(&path, value, errors) else { return };
-        self.rule(Rule::Pool(name.get_ref().clone(), limit), &path, name, errors);
+        let Some((limit, per_key)) = rules::limit(&path, value, errors) else { return };
+        self.rule(Rule::Pool(name.get_ref().clone(), limit, per_key), &path, name, errors);
     }
 
     pub(super) fn check(

@@ -123,15 +123,14 @@ impl TryFrom<String> for Key {
 
     fn try_from(text: String) -> Result<Self, String> {
         let parts = key_parts(&text)?;
-        if !parts.iter().any(|part| matches!(part, KeyPart::Parameter(_))) {
+        if parts.iter().all(|part| matches!(part, KeyPart::Text(_))) {
             return Err(format!(
                 "{text:?} is the same for all jobs: include a parameter, as in \"{{param:customer}}\", or \
                  use max_running"
             ));
         }
         let (most, bytes) = (limits::KEY_PARTS_MAX, limits::NAME_BYTES_MAX);
-        let is_long =
-            |(KeyPart::Text(text) | KeyPart::Parameter(text)): &KeyPart| text.len() > bytes;
+        let is_long = |part: &KeyPart| part.text().len() > bytes;
         if parts.len() > most || parts.iter().any(is_long) {
             return Err(format!(
                 "too long: a key can have at most {most} parts of at most {bytes} bytes each"
@@ -145,7 +144,7 @@ impl TryFrom<String> for Key {
 pub(super) fn format_key(parts: &[KeyPart]) -> String {
     let format = |part: &KeyPart| match part {
         KeyPart::Text(text) => text.replace('{', "{{").replace('}', "}}"),
-        KeyPart::Parameter(name) => format!("{{param:{name}}}"),
+        KeyPart::Parameter(name) | KeyPart::Field(name) => format!("{{param:{name}}}"),
     };
     line(&parts.iter().map(format).collect::<String>())
 }

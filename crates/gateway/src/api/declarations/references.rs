@@ -136,12 +136,14 @@ impl<'a> ReferenceCheck<'a> {
                 if limits.prefetch.is_some_and(|count| count.get() > 1) {
                     self.needs_no_shared_rate(action, &limits.uses);
                 }
+                let is_new = self.previous.rules.get(&rule.key()) != Some(rule);
                 if let Some(per_key) = &limits.per_key {
-                    self.needs_valid_key(
-                        action,
-                        per_key,
-                        self.previous.rules.get(&rule.key()) != Some(rule),
-                    );
+                    self.needs_valid_key(action, "concurrency_key", per_key, is_new);
+                }
+                let shared =
+                    limits.uses.iter().filter_map(|name| self.shared_limit(name)?.per_key());
+                for per_key in shared.cloned().collect::<Vec<_>>() {
+                    self.needs_valid_key(action, "uses", &per_key, is_new);
                 }
                 return;
             }
@@ -166,19 +168,28 @@ impl<'a> ReferenceCheck<'a> {
         }
     }
 
-    /// Checks that an action with `prefetch` uses no shared limit that has a rate.
+    fn shared_limit(&self, name: &str) -> Option<&Rule> {
+        let key = RuleKey::Pool(name.to_owned());
+        self.wanted.rules.get(&key).or_else(|| Some(&self.current.rule(&key)?.rule))
+    }
+
+    /// Checks that an action with `prefetch` uses no shared limit that has a rate or a key.
     fn needs_no_shared_rate(&mut self, action: &'a str, uses: &BTreeSet<String>) {
         for name in uses {
-            let key = RuleKey::Pool(name.clone());
-            let rule = self.wanted.rules.get(&key).or_else(|| Some(&self.current.rule(&key)?.rule));
-            if matches!(rule, Some(Rule::Pool(_, limit)) if limit.rate.is_some()) {
-                let (_, table, name) = table_of_limit(name);
-                let message = format!(
-                    "cannot be combined with the `rate` of [{table}.{name}], because the worker decides when a \
-                     prefetched job starts: remove one of them"
-                );
-                self.report(&["actions", action, "prefetch"], &message);
-            }
+            let (key, why) = match self.shared_limit(name) {
+                Some(Rule::Pool(_, limit, _)) if limit.rate.is_some() => {
+                    ("rate", "the worker decides when a prefetched job starts")
+                }
+                Some(Rule::Pool(_, _, Some(_))) => {
+                    ("concurrency_key", "jobs with different keys would share a slot")
+                }
+                Some(_) | None => continue,
+            };
+            let (_, table, name) = table_of_limit(name);
+            let message = format!(
+                "cannot be combined with the `{key}` of [{table}.{name}], because {why}: remove one of them"
+            );
+            self.report(&["actions", action, "prefetch"], &message);
         }
     }
 
@@ -321,16 +332,20 @@ impl<'a> ReferenceCheck<'a> {
 
     /// Checks that the parameters in a concurrency key exist. Jobs without the parameter share one key, so a
     /// typo would serialize all of them.
-    fn needs_valid_key(&mut self, action: &'a str, per_key: &PerKey, is_new: bool) {
+    fn needs_valid_key(&mut self, action: &'a str, key: &'a str, per_key: &PerKey, is_new: bool) {
         let (declared, config) = self.parameters(action);
         let all = &self.wanted.schedules;
         let first = all.partition_point(|one| one.action.as_str() < action);
         let schedules = || all.iter().skip(first).take_while(|one| one.action == action);
         for part in &per_key.key {
-            let KeyPart::Parameter(name) = part else { continue };
-            let is_given = config.contains_key(name)
-                || schedules().any(|one| one.parameters.contains_key(name));
-            let reason = if declared.parameters.contains_key(name) {
+            let (KeyPart::Parameter(name) | KeyPart::Field(name)) = part else { continue };
+            let names =
+                [name.as_str(), name.split_once('.').map_or(name.as_str(), |(first, _)| first)];
+            let is_given = names.iter().any(|name| {
+                config.contains_key(name)
+                    || schedules().any(|one| one.parameters.contains_key(name))
+            });
+            let reason = if names.iter().any(|name| declared.parameters.contains_key(*name)) {
                 continue;
             } else if declared.is_closed {
                 "the action does not accept this parameter"
@@ -342,7 +357,7 @@ impl<'a> ReferenceCheck<'a> {
             let message = format!(
                 "{{param:{name}}} cannot be filled: {reason}; check its name, or add it to `parameters`"
             );
-            self.report(&["actions", action, "concurrency_key"], &message);
+            self.report(&["actions", action, key], &message);
         }
     }
 

@@ -29,6 +29,7 @@ impl Model {
                 | ExitCause::AskedToWait(_)
                 | ExitCause::NoRetry
                 | ExitCause::RetryAfter(_)
+                | ExitCause::HoldKey(_)
         );
         let has_failed = has_exited && run.exit.signal.is_none() && run.exit.code != 0;
         if has_failed && self.level >= 8 {

@@ -102,7 +102,9 @@ impl Model {
                 run.traits.backoff =
                     Backoff::constant(run.traits.backoff.wait(tried, id).max(span));
             }
-            ExitCause::RetryAfter(span) => run.traits.backoff = Backoff::constant(span),
+            ExitCause::RetryAfter(span) | ExitCause::HoldKey(span) => {
+                run.traits.backoff = Backoff::constant(span);
+            }
             ExitCause::NoRetry | ExitCause::BadResult(_) => job.retries_left = 0,
             _ => {}
         }
@@ -110,7 +112,8 @@ impl Model {
             ExitCause::Own
             | ExitCause::AskedToWait(_)
             | ExitCause::NoRetry
-            | ExitCause::RetryAfter(_) => {
+            | ExitCause::RetryAfter(_)
+            | ExitCause::HoldKey(_) => {
                 let end = match exit.signal {
                     Some(signal) => AttemptEnd::Signaled(signal),
                     None => AttemptEnd::Exited(exit.code),

@@ -227,6 +227,33 @@ fn a_search_finds_the_wording_of_a_finished_notification() {
 }
 
 #[test]
+fn a_search_matches_a_whole_field_in_json() {
+    let dir = TempDir::new().expect("a directory");
+    let store = open_indexed(&dir);
+    for (payload, texts) in [
+        (
+            r#"{"user": {"tenantId": "small4"}, "n": [7]}"#,
+            ["p.user.tenantId=small4", "p.n.0=7 p.user.tenantId=small4"],
+        ),
+        (
+            r#"{"user": {"tenantId": "caf\u00e9 4"}, "$org": 4}"#,
+            ["p.user.tenantId=café 4", "p.$org=4"],
+        ),
+    ] {
+        let mut job = finished_job();
+        job.spec.parameters = Some([("p".to_owned(), payload.to_owned())].into());
+        store.state.put_records(&[record(&job)]).expect("a write");
+        let count = |text: &str| {
+            let filter = Filter { text: Some(text.to_owned()), ..Filter::default() };
+            read_history(&store.state, &List { filter, limit: 10, ..List::default() }).0.len()
+        };
+        assert_eq!(texts.map(count), [1, 1], "{payload}");
+        assert_eq!(texts.map(|text| count(text.trim_end_matches('4'))), [0, 0], "{payload}");
+        assert_eq!(["p.tenantId=small4", "p.user.tenantId=Small4"].map(count), [0, 0], "{payload}");
+    }
+}
+
+#[test]
 fn a_successful_job_has_no_facet() {
     assert_eq!(facets_of_job(&encode_job(&finished_job())), (2, Vec::new()));
 }

@@ -95,7 +95,7 @@ impl Cluster {
 #[test]
 fn each_kind_of_limit_holds_until_the_last_retry() {
     let rate = Rate { count: nonzero(1), per: Span::from_ms(5_000), burst: None };
-    let per_key = Some(PerKey { key: vec![KeyPart::Text("k".into())], max_running: nonzero(1) });
+    let per_key = Some(PerKey::new(vec![KeyPart::Text("k".into())], nonzero(1)));
     for limits in [
         ActionLimits { own: running(1), ..ActionLimits::default() },
         ActionLimits {
@@ -108,7 +108,7 @@ fn each_kind_of_limit_holds_until_the_last_retry() {
         // Logs of lower levels must replay as they were written.
         for (level, expected) in [(Level::NEWEST, 1), (Level::new(5), 3)] {
             let mut cluster = cluster(level);
-            let pool = put(Rule::Pool("db".into(), running(1)));
+            let pool = put(Rule::Pool("db".into(), running(1), None));
             cluster.rule([declare("old"), pool, limited("old", limits.clone())]);
             cluster.submit_to("old", 3, 1);
             let rules = [RuleKey::Pool("db".into()), RuleKey::Limits("old".into())].map(RemoveRule);
@@ -123,7 +123,7 @@ fn the_last_job_of_a_removed_action_frees_a_shared_limit() {
     let mut cluster = cluster(Level::NEWEST);
     cluster.rule([
         declare("old"),
-        put(Rule::Pool("db".into(), running(1))),
+        put(Rule::Pool("db".into(), running(1), None)),
         limited("old", using_db()),
     ]);
     cluster.submit_to("old", 1, 0);
@@ -207,7 +207,7 @@ fn random_changes(rng: &mut Rng, step: u64) -> Vec<DeclaredChange> {
     match rng.below(9) {
         0 | 1 => vec![
             declare(name),
-            put(Rule::Pool("db".into(), own)),
+            put(Rule::Pool("db".into(), own, None)),
             limited(name, ActionLimits { own, ..using_db() }),
         ],
         2 => [notifier("ops", 1), [declare("page"), put(Rule::Notifier("script".into(), script))]]

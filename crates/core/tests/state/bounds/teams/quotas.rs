@@ -94,6 +94,7 @@ impl Teams {
                 Quota::Rules | Quota::RuleBytes => changes.push(put(Rule::Pool(
                     name,
                     Limit { max_running: Some(nonzero(1)), rate: None },
+                    None,
                 ))),
                 Quota::Secrets | Quota::SecretBytes => {
                     commands.push(put_secret(team, name, &text));

@@ -18,6 +18,7 @@ pub(super) fn declare(cluster: &mut Cluster, quota: Quota, total: u64, teams: &[
     cluster.rule([put(Rule::Pool(
         "db".into(),
         Limit { max_running: Some(nonzero(total)), rate: None },
+        None,
     ))]);
     cluster.ok(Command::SetCapacity { worker: worker(1), capacity: amounts(&[("db", total)]) });
     for team in teams {

@@ -680,7 +680,7 @@ export type WaitDetail = Message<"stint.v0.WaitDetail"> & {
   kind: string;
 
   /**
-   * For no_worker_offers and paused, the action. For limit and rate, the action if the limit is its own.
+   * For no_worker_offers and paused, the action. For limit, rate and concurrency_key, the action if the limit is its own.
    *
    * @generated from field: string action = 2;
    */
@@ -694,7 +694,7 @@ export type WaitDetail = Message<"stint.v0.WaitDetail"> & {
   capacityMap?: CapacityMap | undefined;
 
   /**
-   * For capacity_in_use, the first few jobs that hold the capacity.
+   * For capacity_in_use, the first few jobs that hold the capacity. For an ordered concurrency_key, the job that is first.
    *
    * @generated from field: repeated string job_ids = 4 [json_name = "jobIDs"];
    */
@@ -709,21 +709,21 @@ export type WaitDetail = Message<"stint.v0.WaitDetail"> & {
   workerIds: string[];
 
   /**
-   * For not_due, when the job is due. For rate, when the next job may start.
+   * For not_due, when the job is due. For rate and a held concurrency_key, when the next job may start.
    *
    * @generated from field: optional google.protobuf.Timestamp until = 6;
    */
   until?: Timestamp | undefined;
 
   /**
-   * For limit and rate, the name of the limit if it is a shared one.
+   * For limit, rate and concurrency_key, the name of the limit if it is a shared one.
    *
    * @generated from field: string limit = 7;
    */
   limit: string;
 
   /**
-   * For concurrency_key, the job's key.
+   * For concurrency_key and the rate of a key, the job's key.
    *
    * @generated from field: string key = 8;
    */
@@ -1025,8 +1025,8 @@ export type ListJobsRequest = Message<"stint.v0.ListJobsRequest"> & {
   cron: string;
 
   /**
-   * Only jobs with these parameters. `a=1` or `a=1 b=2` matches whole names and values, and any other text matches a
-   * part of them. Case is ignored.
+   * Only jobs with these parameters. `a=1` or `a=1 b=2` matches whole names and values, `a.b=1` the field `b` of a
+   * parameter in JSON, and any other text a part of them. Case counts only in a field.
    *
    * @generated from field: string text = 46;
    */

@@ -16,7 +16,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file stint/v0/queues.proto.
  */
 export const file_stint_v0_queues: GenFile = /*@__PURE__*/
-  fileDesc("ChVzdGludC92MC9xdWV1ZXMucHJvdG8SCHN0aW50LnYwIpYECgVRdWV1ZRIOCgZhY3Rpb24YASABKAkSDgoGcGF1c2VkGAIgASgIEjIKCXBhdXNlZF9hdBgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBIAIgBARIpCgttYWludGVuYW5jZRiMASABKAsyDi5zdGludC52MC5Ib2xkSAGIAQESIQoQY29udGludWluZ19zdGVwcxiNASADKAlCBqKoJgIIARILCgNkdWUYBCABKAQSEQoJc2NoZWR1bGVkGAUgASgEEg8KB3J1bm5pbmcYBiABKAQSMwoKb2xkZXN0X2R1ZRgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBIAogBARISCgp1bnJlc29sdmVkGBQgASgEEhsKE2Fycml2YWxzX3Blcl9taW51dGUYFSABKAESHgoWY29tcGxldGlvbnNfcGVyX21pbnV0ZRgWIAEoARIaCgpsaW1pdGVkX2J5GBcgASgJQgaiqCYCCAESHQoQZW1wdHlfaW5fc2Vjb25kcxgYIAEoBEgDiAEBEhkKCXBhdXNlZF9ieRgIIAEoCUIGoqgmAggBEhwKDHBhdXNlX3JlYXNvbhgJIAEoCUIGoqgmAggBQgwKCl9wYXVzZWRfYXRCDgoMX21haW50ZW5hbmNlQg0KC19vbGRlc3RfZHVlQhMKEV9lbXB0eV9pbl9zZWNvbmRzIiIKEUxpc3RRdWV1ZXNSZXF1ZXN0Eg0KBWFmdGVyGAEgASgJIksKEkxpc3RRdWV1ZXNSZXNwb25zZRIfCgZxdWV1ZXMYASADKAsyDy5zdGludC52MC5RdWV1ZRIUCgRuZXh0GAIgASgJQgaiqCYCCAEiPAoRUGF1c2VRdWV1ZVJlcXVlc3QSDgoGYWN0aW9uGAEgASgJEhcKBnJlYXNvbhgCIAEoCUIHoqgmA0CAAiIkChJSZXN1bWVRdWV1ZVJlcXVlc3QSDgoGYWN0aW9uGAEgASgJIv0BCgtNYWludGVuYW5jZRIYCgJpZBgBIAEoCUIMoqgmCBoGSm9iLmlkEgoKAmJ5GAIgASgJEg4KBnJlYXNvbhgDIAEoCRIuCgpzdGFydGVkX2F0GAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIpCgV1bnRpbBgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASFwoHYWN0aW9ucxgGIAMoCUIGoqgmAmAUEhQKDGFjdGlvbl9jb3VudBgHIAEoBBIMCgRoZWxkGAggASgEEg8KB3J1bm5pbmcYCSABKAQSDwoHbWF5X2VuZBgKIAEoCCIYChZMaXN0TWFpbnRlbmFuY2VSZXF1ZXN0IkUKF0xpc3RNYWludGVuYW5jZVJlc3BvbnNlEioKC21haW50ZW5hbmNlGAEgAygLMhUuc3RpbnQudjAuTWFpbnRlbmFuY2UilgEKF1N0YXJ0TWFpbnRlbmFuY2VSZXF1ZXN0Eg8KB2FjdGlvbnMYASADKAkSDAoEdGFncxgCIAMoCRIMCgRzZXRzGAMgAygJEgwKBHVzZXMYBCADKAkSCwoDYWxsGAUgASgIEhoKCGR1cmF0aW9uGAYgASgJQgiiqCYEEAEgARIXCgZyZWFzb24YByABKAlCB6KoJgNAgAIiNAoVRW5kTWFpbnRlbmFuY2VSZXF1ZXN0EgoKAmlkGAEgASgJEg8KB2Rpc21pc3MYAiABKAgiGAoWRW5kTWFpbnRlbmFuY2VSZXNwb25zZTLaAwoGUXVldWVzEkwKCkxpc3RRdWV1ZXMSGy5zdGludC52MC5MaXN0UXVldWVzUmVxdWVzdBocLnN0aW50LnYwLkxpc3RRdWV1ZXNSZXNwb25zZSIDkAIBEj8KClBhdXNlUXVldWUSGy5zdGludC52MC5QYXVzZVF1ZXVlUmVxdWVzdBoPLnN0aW50LnYwLlF1ZXVlIgOQAgISQQoLUmVzdW1lUXVldWUSHC5zdGludC52MC5SZXN1bWVRdWV1ZVJlcXVlc3QaDy5zdGludC52MC5RdWV1ZSIDkAICElsKD0xpc3RNYWludGVuYW5jZRIgLnN0aW50LnYwLkxpc3RNYWludGVuYW5jZVJlcXVlc3QaIS5zdGludC52MC5MaXN0TWFpbnRlbmFuY2VSZXNwb25zZSIDkAIBEkwKEFN0YXJ0TWFpbnRlbmFuY2USIS5zdGludC52MC5TdGFydE1haW50ZW5hbmNlUmVxdWVzdBoVLnN0aW50LnYwLk1haW50ZW5hbmNlElMKDkVuZE1haW50ZW5hbmNlEh8uc3RpbnQudjAuRW5kTWFpbnRlbmFuY2VSZXF1ZXN0GiAuc3RpbnQudjAuRW5kTWFpbnRlbmFuY2VSZXNwb25zZUJBQhBRdWV1ZXNPdXRlckNsYXNzWi1naXRodWIuY29tL3N0aW50L3N0aW50L3Byb3RvL3N0aW50L3YwO3N0aW50djBiBnByb3RvMw", [file_google_protobuf_timestamp, file_stint_v0_jobs]);
+  fileDesc("ChVzdGludC92MC9xdWV1ZXMucHJvdG8SCHN0aW50LnYwIsUECgVRdWV1ZRIOCgZhY3Rpb24YASABKAkSDgoGcGF1c2VkGAIgASgIEjIKCXBhdXNlZF9hdBgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBIAIgBARIpCgttYWludGVuYW5jZRiMASABKAsyDi5zdGludC52MC5Ib2xkSAGIAQESIQoQY29udGludWluZ19zdGVwcxiNASADKAlCBqKoJgIIARILCgNkdWUYBCABKAQSEQoJc2NoZWR1bGVkGAUgASgEEg8KB3J1bm5pbmcYBiABKAQSMwoKb2xkZXN0X2R1ZRgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBIAogBARISCgp1bnJlc29sdmVkGBQgASgEEhsKE2Fycml2YWxzX3Blcl9taW51dGUYFSABKAESHgoWY29tcGxldGlvbnNfcGVyX21pbnV0ZRgWIAEoARIaCgpsaW1pdGVkX2J5GBcgASgJQgaiqCYCCAESHQoQZW1wdHlfaW5fc2Vjb25kcxgYIAEoBEgDiAEBEhkKCXBhdXNlZF9ieRgIIAEoCUIGoqgmAggBEhwKDHBhdXNlX3JlYXNvbhgJIAEoCUIGoqgmAggBEi0KBGtleXMYjgEgAygLMhQuc3RpbnQudjAuS2V5QmFja2xvZ0IIoqgmBAgBYApCDAoKX3BhdXNlZF9hdEIOCgxfbWFpbnRlbmFuY2VCDQoLX29sZGVzdF9kdWVCEwoRX2VtcHR5X2luX3NlY29uZHMiSwoKS2V5QmFja2xvZxILCgNrZXkYASABKAkSCwoDZHVlGAIgASgEEg8KB3J1bm5pbmcYAyABKAQSEgoKbGltaXRlZF9ieRgEIAEoCSIyChFMaXN0UXVldWVzUmVxdWVzdBINCgVhZnRlchgBIAEoCRIOCgZhY3Rpb24YAiABKAkiSwoSTGlzdFF1ZXVlc1Jlc3BvbnNlEh8KBnF1ZXVlcxgBIAMoCzIPLnN0aW50LnYwLlF1ZXVlEhQKBG5leHQYAiABKAlCBqKoJgIIASI8ChFQYXVzZVF1ZXVlUmVxdWVzdBIOCgZhY3Rpb24YASABKAkSFwoGcmVhc29uGAIgASgJQgeiqCYDQIACIiQKElJlc3VtZVF1ZXVlUmVxdWVzdBIOCgZhY3Rpb24YASABKAki/QEKC01haW50ZW5hbmNlEhgKAmlkGAEgASgJQgyiqCYIGgZKb2IuaWQSCgoCYnkYAiABKAkSDgoGcmVhc29uGAMgASgJEi4KCnN0YXJ0ZWRfYXQYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEikKBXVudGlsGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIXCgdhY3Rpb25zGAYgAygJQgaiqCYCYBQSFAoMYWN0aW9uX2NvdW50GAcgASgEEgwKBGhlbGQYCCABKAQSDwoHcnVubmluZxgJIAEoBBIPCgdtYXlfZW5kGAogASgIIhgKFkxpc3RNYWludGVuYW5jZVJlcXVlc3QiRQoXTGlzdE1haW50ZW5hbmNlUmVzcG9uc2USKgoLbWFpbnRlbmFuY2UYASADKAsyFS5zdGludC52MC5NYWludGVuYW5jZSKWAQoXU3RhcnRNYWludGVuYW5jZVJlcXVlc3QSDwoHYWN0aW9ucxgBIAMoCRIMCgR0YWdzGAIgAygJEgwKBHNldHMYAyADKAkSDAoEdXNlcxgEIAMoCRILCgNhbGwYBSABKAgSGgoIZHVyYXRpb24YBiABKAlCCKKoJgQQASABEhcKBnJlYXNvbhgHIAEoCUIHoqgmA0CAAiI0ChVFbmRNYWludGVuYW5jZVJlcXVlc3QSCgoCaWQYASABKAkSDwoHZGlzbWlzcxgCIAEoCCIYChZFbmRNYWludGVuYW5jZVJlc3BvbnNlMtoDCgZRdWV1ZXMSTAoKTGlzdFF1ZXVlcxIbLnN0aW50LnYwLkxpc3RRdWV1ZXNSZXF1ZXN0Ghwuc3RpbnQudjAuTGlzdFF1ZXVlc1Jlc3BvbnNlIgOQAgESPwoKUGF1c2VRdWV1ZRIbLnN0aW50LnYwLlBhdXNlUXVldWVSZXF1ZXN0Gg8uc3RpbnQudjAuUXVldWUiA5ACAhJBCgtSZXN1bWVRdWV1ZRIcLnN0aW50LnYwLlJlc3VtZVF1ZXVlUmVxdWVzdBoPLnN0aW50LnYwLlF1ZXVlIgOQAgISWwoPTGlzdE1haW50ZW5hbmNlEiAuc3RpbnQudjAuTGlzdE1haW50ZW5hbmNlUmVxdWVzdBohLnN0aW50LnYwLkxpc3RNYWludGVuYW5jZVJlc3BvbnNlIgOQAgESTAoQU3RhcnRNYWludGVuYW5jZRIhLnN0aW50LnYwLlN0YXJ0TWFpbnRlbmFuY2VSZXF1ZXN0GhUuc3RpbnQudjAuTWFpbnRlbmFuY2USUwoORW5kTWFpbnRlbmFuY2USHy5zdGludC52MC5FbmRNYWludGVuYW5jZVJlcXVlc3QaIC5zdGludC52MC5FbmRNYWludGVuYW5jZVJlc3BvbnNlQkFCEFF1ZXVlc091dGVyQ2xhc3NaLWdpdGh1Yi5jb20vc3RpbnQvc3RpbnQvcHJvdG8vc3RpbnQvdjA7c3RpbnR2MGIGcHJvdG8z", [file_google_protobuf_timestamp, file_stint_v0_jobs]);
 
 /**
  * @generated from message stint.v0.Queue
@@ -131,6 +131,13 @@ export type Queue = Message<"stint.v0.Queue"> & {
    * @generated from field: string pause_reason = 9;
    */
   pauseReason: string;
+
+  /**
+   * In the list for one action, the concurrency keys with the most due jobs, largest first.
+   *
+   * @generated from field: repeated stint.v0.KeyBacklog keys = 142;
+   */
+  keys: KeyBacklog[];
 };
 
 /**
@@ -139,6 +146,48 @@ export type Queue = Message<"stint.v0.Queue"> & {
  */
 export const QueueSchema: GenMessage<Queue> = /*@__PURE__*/
   messageDesc(file_stint_v0_queues, 0);
+
+/**
+ * The due jobs of an action that have the same concurrency key. If they have two, it is that of the shared limit.
+ *
+ * @generated from message stint.v0.KeyBacklog
+ */
+export type KeyBacklog = Message<"stint.v0.KeyBacklog"> & {
+  /**
+   * The key, truncated.
+   *
+   * @generated from field: string key = 1;
+   */
+  key: string;
+
+  /**
+   * The number of jobs that are due but unclaimed.
+   *
+   * @generated from field: uint64 due = 2;
+   */
+  due: bigint;
+
+  /**
+   * The number of running jobs, of all actions that share the key.
+   *
+   * @generated from field: uint64 running = 3;
+   */
+  running: bigint;
+
+  /**
+   * A human-readable reason why the first due job waits.
+   *
+   * @generated from field: string limited_by = 4;
+   */
+  limitedBy: string;
+};
+
+/**
+ * Describes the message stint.v0.KeyBacklog.
+ * Use `create(KeyBacklogSchema)` to create a new message.
+ */
+export const KeyBacklogSchema: GenMessage<KeyBacklog> = /*@__PURE__*/
+  messageDesc(file_stint_v0_queues, 1);
 
 /**
  * @generated from message stint.v0.ListQueuesRequest
@@ -150,6 +199,13 @@ export type ListQueuesRequest = Message<"stint.v0.ListQueuesRequest"> & {
    * @generated from field: string after = 1;
    */
   after: string;
+
+  /**
+   * Lists only the queue of this action, with its `keys`.
+   *
+   * @generated from field: string action = 2;
+   */
+  action: string;
 };
 
 /**
@@ -157,7 +213,7 @@ export type ListQueuesRequest = Message<"stint.v0.ListQueuesRequest"> & {
  * Use `create(ListQueuesRequestSchema)` to create a new message.
  */
 export const ListQueuesRequestSchema: GenMessage<ListQueuesRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_queues, 1);
+  messageDesc(file_stint_v0_queues, 2);
 
 /**
  * @generated from message stint.v0.ListQueuesResponse
@@ -183,7 +239,7 @@ export type ListQueuesResponse = Message<"stint.v0.ListQueuesResponse"> & {
  * Use `create(ListQueuesResponseSchema)` to create a new message.
  */
 export const ListQueuesResponseSchema: GenMessage<ListQueuesResponse> = /*@__PURE__*/
-  messageDesc(file_stint_v0_queues, 2);
+  messageDesc(file_stint_v0_queues, 3);
 
 /**
  * @generated from message stint.v0.PauseQueueRequest
@@ -207,7 +263,7 @@ export type PauseQueueRequest = Message<"stint.v0.PauseQueueRequest"> & {
  * Use `create(PauseQueueRequestSchema)` to create a new message.
  */
 export const PauseQueueRequestSchema: GenMessage<PauseQueueRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_queues, 3);
+  messageDesc(file_stint_v0_queues, 4);
 
 /**
  * @generated from message stint.v0.ResumeQueueRequest
@@ -224,7 +280,7 @@ export type ResumeQueueRequest = Message<"stint.v0.ResumeQueueRequest"> & {
  * Use `create(ResumeQueueRequestSchema)` to create a new message.
  */
 export const ResumeQueueRequestSchema: GenMessage<ResumeQueueRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_queues, 4);
+  messageDesc(file_stint_v0_queues, 5);
 
 /**
  * A period in which some actions start no jobs. A team sees only its own actions and jobs in it.
@@ -306,7 +362,7 @@ export type Maintenance = Message<"stint.v0.Maintenance"> & {
  * Use `create(MaintenanceSchema)` to create a new message.
  */
 export const MaintenanceSchema: GenMessage<Maintenance> = /*@__PURE__*/
-  messageDesc(file_stint_v0_queues, 5);
+  messageDesc(file_stint_v0_queues, 6);
 
 /**
  * @generated from message stint.v0.ListMaintenanceRequest
@@ -319,7 +375,7 @@ export type ListMaintenanceRequest = Message<"stint.v0.ListMaintenanceRequest"> 
  * Use `create(ListMaintenanceRequestSchema)` to create a new message.
  */
 export const ListMaintenanceRequestSchema: GenMessage<ListMaintenanceRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_queues, 6);
+  messageDesc(file_stint_v0_queues, 7);
 
 /**
  * @generated from message stint.v0.ListMaintenanceResponse
@@ -338,7 +394,7 @@ export type ListMaintenanceResponse = Message<"stint.v0.ListMaintenanceResponse"
  * Use `create(ListMaintenanceResponseSchema)` to create a new message.
  */
 export const ListMaintenanceResponseSchema: GenMessage<ListMaintenanceResponse> = /*@__PURE__*/
-  messageDesc(file_stint_v0_queues, 7);
+  messageDesc(file_stint_v0_queues, 8);
 
 /**
  * An action is selected if it matches one value of each list that is not empty.
@@ -401,7 +457,7 @@ export type StartMaintenanceRequest = Message<"stint.v0.StartMaintenanceRequest"
  * Use `create(StartMaintenanceRequestSchema)` to create a new message.
  */
 export const StartMaintenanceRequestSchema: GenMessage<StartMaintenanceRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_queues, 8);
+  messageDesc(file_stint_v0_queues, 9);
 
 /**
  * @generated from message stint.v0.EndMaintenanceRequest
@@ -427,7 +483,7 @@ export type EndMaintenanceRequest = Message<"stint.v0.EndMaintenanceRequest"> & 
  * Use `create(EndMaintenanceRequestSchema)` to create a new message.
  */
 export const EndMaintenanceRequestSchema: GenMessage<EndMaintenanceRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_queues, 9);
+  messageDesc(file_stint_v0_queues, 10);
 
 /**
  * @generated from message stint.v0.EndMaintenanceResponse
@@ -440,7 +496,7 @@ export type EndMaintenanceResponse = Message<"stint.v0.EndMaintenanceResponse"> 
  * Use `create(EndMaintenanceResponseSchema)` to create a new message.
  */
 export const EndMaintenanceResponseSchema: GenMessage<EndMaintenanceResponse> = /*@__PURE__*/
-  messageDesc(file_stint_v0_queues, 10);
+  messageDesc(file_stint_v0_queues, 11);
 
 /**
  * @generated from service stint.v0.Queues
