@@ -325,6 +325,13 @@ test("a job controls its retries", async () => {
   await assert.rejects(client.retry(gone.id, { failed: true }), /was dismissed/);
 });
 
+test("a debounced job gets the last payload", async () => {
+  const options = { uniqueKey: "edit", uniqueReplace: true, delay: "1h" };
+  const first = await mail.submit(client, { id: 1 }, options);
+  const last = await mail.submit(client, { id: 2 }, { ...options, delayMax: 0 });
+  assert.deepEqual([last.id, last.existing, await first.result()], [first.id, true, 2]);
+});
+
 test("keys find the jobs of a paused queue", async () => {
   await client.call(Queues.method.pauseQueue, { action });
   const after = [];

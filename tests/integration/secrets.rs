@@ -2,6 +2,7 @@
 
 mod keys;
 mod teams;
+mod triggers;
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -55,8 +55,8 @@ BUGS = [
     ]),
     ("a team gets the cluster's secrets", [
         ("core/src/state/secrets.rs",
-         "self.usable_secret(action.team.as_ref(), name",
-         "self.usable_secret(action.team.as_ref().filter(|_| !SABOTAGED), name"),
+         "&str| self.usable_secret(action.team.as_ref(), name",
+         "&str| self.usable_secret(action.team.as_ref().filter(|_| !SABOTAGED), name"),
     ]),
     ("claims ignore limits", [
         ("core/src/state/limiters.rs",

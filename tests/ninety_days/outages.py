@@ -52,7 +52,7 @@ def correct_jobs(company: Company) -> None:
 
 
 def reach_work_by_its_first_id(company: Company) -> None:
-    """Repairs a failure that has canceled a dependant, and starts two jobs that were delayed by mistake."""
+    """Repairs a failure that has canceled a dependant, and starts three jobs that were delayed by mistake."""
     outage = company.directory / "database-is-down"
     outage.touch()
     invoice, receipt = (company.order(action, ready=math.inf) for action in (ACTION, "receipt"))
@@ -67,6 +67,9 @@ def reach_work_by_its_first_id(company: Company) -> None:
         company.submit(piece, delay="1000d", unique_key=piece.name)
     company.cluster.cli("job", "retry", moved.job)
     company.submit(repeated, unique_key=repeated.name)
+    edited = company.order("receipt")
+    company.client.submit("receipt", {"piece": "outdated"}, unique_key=edited.name, unique_replace=True, delay="1000d")
+    company.submit(edited, unique_key=edited.name, unique_replace=True, delay="1000d", delay_max=0)
     company.wait("alarms", lambda: miscounts(company, 0))
 
 

@@ -5,6 +5,7 @@ pub(crate) mod backfills;
 mod configuration;
 pub(crate) mod declared;
 pub(crate) mod disconnect;
+pub(crate) mod events;
 pub(crate) mod failures;
 pub(crate) mod holes;
 pub(crate) mod machines;
@@ -121,6 +122,7 @@ fn full_offer() -> ActionOffer {
         },
         placement: None,
         workflow: None,
+        trigger: None,
     }
 }
 

@@ -25,6 +25,7 @@ mod conditions;
 mod consequence;
 mod correct;
 mod cron;
+mod debounce;
 mod declare;
 mod defaults;
 mod dependants;

@@ -16,6 +16,7 @@ mod command;
 mod compaction;
 mod consequence;
 mod cron;
+mod debounce;
 mod declaration;
 mod declared;
 mod defaulted;
@@ -70,6 +71,7 @@ mod team;
 mod throttle;
 mod time;
 mod token;
+mod trigger;
 mod usage;
 mod values;
 mod waiting;
@@ -100,6 +102,7 @@ pub use cron::{
     PeriodOutcome, Periods, Shift, Skip, SkipReason, TickCounts, TickHistory, TickOutcome,
     TickPeriod, TickRecord, Ticked, TimeRange,
 };
+pub use debounce::{Debounce, Replace};
 pub use declaration::{Declaration, Declarations, Mismatch};
 pub(crate) use declaration::{InvalidParameter, ParameterProblem};
 pub use declared::{Declare, DeclaredAction, DeclaredChange, DeclaredOffer};
@@ -175,6 +178,7 @@ pub use throttle::{
 };
 pub use time::{ParseTimeoutError, Span, Timeout, Timestamp};
 pub use token::{FIRST_USER, NewToken, RUN_TOKEN_PREFIX, Role, Token, TokenHash};
+pub use trigger::{SignatureScheme, Trigger};
 pub use usage::{Progress, ReportedProgress, Usage};
 pub use values::ValueRules;
 pub use waiting::{Loan, Reservation, RunWait};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use stint_core::{
     ActionOffer, ActionTraits, BUILT_IN_ACTIONS, Backoff, Declarations, JobOptions, Placement,
-    Step, StepKind, Workflow, limits as core_limits,
+    Step, StepKind, Trigger, Workflow, limits as core_limits,
 };
 
 use crate::error::KeyError;
@@ -29,6 +29,7 @@ mod raw;
 mod read;
 mod shebang;
 mod step;
+mod trigger;
 
 pub(crate) use backoff::{BackoffValue, check_backoff};
 pub use raw::Raw;
@@ -86,6 +87,8 @@ pub struct Action {
     pub container: Option<Container>,
     /// The steps, if the action is a workflow. It then has no command, and no worker runs it.
     pub workflow: Option<Arc<Workflow>>,
+    /// The webhooks that start its jobs.
+    pub trigger: Option<Box<Trigger>>,
 }
 
 /// The first component of a `working_dir` in the workspace of a run.
@@ -106,13 +109,19 @@ impl Action {
         read::stored(name, raw).map_err(|errors| errors.into_iter().map(problem).collect())
     }
 
-    /// Returns the canonical TOML that the cluster stores, without a table header. Equivalent actions produce
+    /// Returns its canonical TOML, without a table header. Equivalent actions produce
     /// identical text.
     pub fn definition(&self) -> String {
         let step = |step: &Step| {
             format!("steps.{} = {}\n", step.name, StepTable::write(step).into_inline())
         };
         self.steps().iter().map(step).fold(self.keys(), |keys, step| keys + &step)
+    }
+
+    /// Returns the definition that the cluster stores and sends to workers. The trigger is only in the offer, because a
+    /// worker gets every secret that a definition names.
+    pub fn stored_definition(&self) -> String {
+        Self { trigger: None, ..self.clone() }.definition()
     }
 
     /// Returns the keys of its table, without its steps.
@@ -132,6 +141,7 @@ impl Action {
     pub fn from_workflow_offer(offer: &ActionOffer) -> Option<Self> {
         Some(Self {
             workflow: Some(offer.workflow.clone()?),
+            trigger: offer.trigger.clone(),
             description: offer.description.clone(),
             tags: offer.tags.clone(),
             defaults: offer.defaults.clone(),
@@ -180,6 +190,7 @@ impl Action {
             preloads: false,
             container: None,
             workflow: None,
+            trigger: None,
         }
     }
 
@@ -199,6 +210,7 @@ impl Action {
             values: self.application.values,
             placement: self.placement.clone(),
             workflow: self.workflow.clone(),
+            trigger: self.trigger.clone(),
         }
     }
 

@@ -197,6 +197,7 @@ impl Sender {
             placement: Placement::of(self.selector.clone(), None),
             description: format!("Sends notifications {way}."),
             tags: [].into(),
+            trigger: None,
             values: stint_core::ValueRules::default(),
             defaults: JobOptions {
                 deadline: Some(self.deadline.clone()),

@@ -52,6 +52,7 @@ mod tags;
 mod teams;
 mod time;
 mod tokens;
+mod triggers;
 pub(crate) mod versions;
 mod wait;
 mod waiters;
@@ -92,6 +93,7 @@ pub(crate) use settings::SettingsView;
 pub(crate) use sign_in::{SignIn, SignIns};
 pub(crate) use submission::{Submission, encoded};
 pub(crate) use teams::View;
+pub(crate) use triggers::{HOOKS_PATH, WebhookAnswer};
 pub(crate) use wait::{Awaited, WaitReader, Waited, wait_time};
 pub(crate) use workflows::{RunPeriod, WorkflowRunView};
 

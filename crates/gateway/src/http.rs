@@ -6,6 +6,7 @@ mod body;
 mod decode;
 mod dispatch;
 mod docs;
+pub(crate) mod hooks;
 mod jobs;
 mod list;
 mod logs;

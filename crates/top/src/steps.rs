@@ -60,7 +60,11 @@ async fn add_rows(
 /// Fetches the job of a step, unless it has nothing to add to the step's record.
 async fn job_of(client: &Client, step: &RunStep) -> Result<Option<Job>, Error> {
     let is_command = step.definition.as_ref().is_some_and(|it| it.kind == "command");
-    if step.adopted || step.state == "blocked" || is_command && step.state == "succeeded" {
+    let is_approval = step.definition.as_ref().is_some_and(|it| it.kind == "approval");
+    if step.adopted
+        || step.state == "blocked" && !is_approval
+        || is_command && step.state == "succeeded"
+    {
         return Ok(None);
     }
     match client.get_job(&step.job_id).await {
@@ -75,6 +79,12 @@ fn detail(step: &RunStep, job: Option<&Job>) -> String {
     let reason = match (step.state.as_str(), job) {
         _ if step.end_reason == "marked_done" => "marked as done".to_owned(),
         _ if step.adopted => "from the earlier run".to_owned(),
+        ("blocked", Some(job))
+            if job.approval.as_ref().is_some_and(|it| !it.decision.is_empty()) =>
+        {
+            format!("already {}", step_reason(job))
+        }
+        ("skipped", Some(job)) if job.approval.is_some() => job.end_detail.clone(),
         ("blocked", _) if !definition.after.is_empty() => {
             format!("after {}", definition.after.join(", "))
         }

@@ -56,6 +56,7 @@ const END_REASONS = {
   upstream_failed: "an earlier step or job failed",
   upstream_skipped: "an earlier step or job was skipped",
   nothing_failed: "nothing failed",
+  replaced: "a later submission replaced it",
   run_canceled: "the run was canceled",
   skipped: "its exit code means skip",
   bad_input: "its input is invalid",

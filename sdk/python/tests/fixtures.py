@@ -231,6 +231,8 @@ def test_submissions_have_limits(mode: None) -> None:
         {"idempotency_key": "a b"},
         {"unique_until": "started"},
         {"unique_until": "soon", "unique_key": "a"},
+        {"unique_replace": True},
+        {"unique_key": "a", "delay_max": 1},
         {"delay": 1, "scheduled_at": datetime.now(UTC)},
     ]
     for options in refused:

@@ -41,6 +41,14 @@ def a_started_job_frees_its_unique_key(cluster: Cluster, client: Client) -> None
     equal(second.result(), "unique")
 
 
+def a_debounced_job_gets_the_last_arguments(cluster: Cluster, client: Client) -> None:
+    client.apply(jobs_file("kennel"))
+    (gate := cluster.work / "last").touch()
+    first = hold.options(unique_key="edit", unique_replace=True, delay="1h").submit(cluster.work / "first")
+    last = hold.options(unique_key="edit", unique_replace=True, delay="1h", delay_max=0).submit(gate)
+    equal((last.id, last.existing, first.result()), (first.id, True, "last"))
+
+
 def a_delay_counts_from_the_submission(cluster: Cluster, client: Client) -> None:
     ids = [client.submit("noop", delay=3600).id, *client.submit_all("noop", [{}], delay=timedelta(hours=1))]
     for job in map(client.job, ids):
@@ -87,6 +95,7 @@ def arguments_arrive_whole_or_are_refused(cluster: Cluster, client: Client) -> N
 TESTS = [
     default_arguments_count_in_a_concurrency_key,
     a_started_job_frees_its_unique_key,
+    a_debounced_job_gets_the_last_arguments,
     a_delay_counts_from_the_submission,
     warm_jobs_start_from_the_state_after_import,
     only_a_large_result_needs_the_file,

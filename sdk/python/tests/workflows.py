@@ -31,7 +31,8 @@ def composed_workflow_resumes_after_a_rejection(cluster: Cluster, client: Client
 
     second = client.resume(first.id)
     wait_for_review(client, second.id)
-    equal(client.approve(second.id).approval.decision, "approved")
+    approved = client.approve(second.id, result={"rows": 2})
+    equal((approved.approval.decision, approved.result), ("approved", '{"rows": 2}'))
     equal(client.wait(second.id).status, "done")
 
     run, _ = client.workflow_runs("etl")

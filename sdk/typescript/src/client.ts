@@ -109,7 +109,7 @@ export class Client extends Calls {
   async submitAll(
     action: string,
     parameters: Iterable<JobParameters>,
-    given: Omit<SubmitOptions, "uniqueKey" | "uniqueUntil"> = {},
+    given: Omit<SubmitOptions, `unique${string}` | "delayMax"> = {},
   ): Promise<string[]> {
     const [options, key] = [this.#encode(given), given.idempotencyKey || randomUUID()];
     const jobs = Array.from(parameters, (each) => ({ action, parameters: each, options }));

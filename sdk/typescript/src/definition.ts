@@ -36,7 +36,7 @@ export interface JobDefinition<Payload, Output> {
   submitAll(
     client: Client,
     payloads: Iterable<Payload>,
-    options?: Omit<SubmitOptions, "uniqueKey" | "uniqueUntil">,
+    options?: Omit<SubmitOptions, `unique${string}` | "delayMax">,
   ): Promise<JobHandle<Output, Payload>[]>;
   /** Creates or replaces the schedule with this `name`, whose jobs get the payload. */
   schedule(client: Client, payload: Payload, options: ScheduleOptions): Promise<Cron>;

@@ -8,7 +8,7 @@ const HINTS = new Map([
   ["attempts", "use retries, which does not count the first attempt"],
   ["backoff", "set backoff on the action"],
   ["jobId", "use idempotencyKey"],
-  ["deduplication", "use uniqueKey"],
+  ["deduplication", "use uniqueKey, and uniqueReplace to debounce"],
   ["repeat", "declare a schedule"],
 ]);
 

@@ -22,9 +22,11 @@ export type JobParameters = Readonly<Record<string, unknown>>;
 /** The options of a job. Omitted ones use the action's defaults. Durations are strings, such as `1h30m`. */
 export interface SubmitOptions
   extends CallOptions,
-    Fields<v0.SubmitJobRequest, Argument | "delay" | "uniqueUntil" | "wait" | "followRetries"> {
+    Fields<v0.SubmitJobRequest, Argument | "delay" | "delayMax" | "uniqueUntil" | "wait" | "followRetries"> {
   /** The time until the job is due, by the cluster's clock. */
   delay?: Duration;
+  /** With `uniqueReplace`, the longest time from the first submission until the job is due. */
+  delayMax?: Duration;
   /** How long the job holds its `uniqueKey`. Defaults to `finished`. */
   uniqueUntil?: "finished" | "started";
   /** The worker capacity that the job requires. */
@@ -51,10 +53,12 @@ export function optionNames(request: DescMessage, ...without: string[]): string[
   return [...request.fields.map(({ localName }) => localName).filter((name) => !without.includes(name)), "signal"];
 }
 
+type Converted = "capacity" | "delay" | "delayMax";
+
 /** Returns the fields of a request that has these parameters and options. */
 export function fieldsOf(
   parameters: JobParameters | undefined,
-  { capacity, delay, signal: _, ...options }: Pick<SubmitOptions, "capacity" | "delay" | "signal">,
+  { capacity, delay, delayMax, signal: _, ...options }: Pick<SubmitOptions, Converted | "signal">,
 ): object {
   const given = parameterEntries(parameters);
   const texts = given.map(([name, value]) => [name, parameterText(name, value)]);
@@ -62,6 +66,7 @@ export function fieldsOf(
   return {
     ...withTimestamps(options),
     ...(delay !== undefined && { delay: delayText(delay) }),
+    ...(delayMax !== undefined && { delayMax: delayText(delayMax) }),
     ...(parameters && { parameters: { entries: Object.fromEntries(texts) } }),
     ...(encodings.length > 0 && { encodings: { entries: Object.fromEntries(encodings) } }),
     ...(capacity && { capacityMap: { entries: capacity } }),

@@ -111,7 +111,11 @@ fn check_run_event(
         report("its graph changed after the submission".to_owned());
     }
     match event {
-        Event::Started(_) => run.has_started = true,
+        Event::Started(_) => {
+            run.has_started = true;
+            // A debounced run has the deadline of its last submission.
+            run.may_be_stopped |= job.spec.deadline.is_some();
+        }
         Event::CancelRequested(_) => run.may_be_stopped = true,
         Event::Ended(_) => {
             run.check_end(job, report);

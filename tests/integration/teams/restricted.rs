@@ -235,3 +235,39 @@ fn a_refused_file_names_nothing_outside_the_team() {
         assert_refused(&cluster.try_apply(&file, &["--prune", "--yes"]), "private");
     }
 }
+
+#[test]
+fn a_token_for_a_workflow_cannot_pass_its_gates() {
+    let cluster = cluster();
+    cluster.wait_for_newest_level();
+    cluster.apply(
+        "[actions.order.steps]\nreview.approval = {}\npaid = { approval = {}, after = 'review' }\n\
+         ship = { action = 'noop', parameters = { amount = '{result:paid.amount}' } }",
+    );
+    let [shop, other, bank] = [("shop", "order"), ("other", "order"), ("bank", "order.paid")]
+        .map(|(name, action)| User::with_options(&cluster, name, &["--action", action]));
+    let runs = [shop.submit("order"), shop.submit("order")];
+    let approve = |user: &User<'_>, run: &str, step: &str| {
+        user.post(
+            &format!("/jobs/{run}/approve"),
+            &json!({"step": step, "result": r#"{"amount":12}"#}),
+        )
+        .status
+    };
+    for (user, step) in [(&shop, "review"), (&bank, "review"), (&other, "review"), (&other, "paid")]
+    {
+        assert_ne!(approve(user, &runs[0], step), 200, "{step}");
+    }
+    let without_result = shop.post(&format!("/jobs/{}/approve", runs[0]), &json!({"step": "paid"}));
+    assert_eq!([without_result.status, approve(&shop, &runs[0], "paid")], [400, 200]);
+    bank.stint(&["job", "approve", &runs[1], "--step", "paid", "--result", r#"{"amount":12}"#])
+        .assert_code(0);
+    for run in &runs {
+        assert_eq!(approve(&bank, run, "paid"), 409);
+        // A repeated event does not pass the gate that is waiting.
+        assert_ne!(cluster.stint(&["job", "approve", run, "--result", "{}"]).code, Some(0));
+        cluster.stint_ok(&["job", "approve", run, "--step", "review"]);
+        let steps = cluster.list(0, &format!("parent={run}&action=noop")).expect("no list");
+        assert_eq!(steps[0]["parameters"]["amount"], "12");
+    }
+}

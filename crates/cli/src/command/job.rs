@@ -66,8 +66,8 @@ pub(crate) async fn run(
             bulk::run(caller, operation, args.many).await?;
         }
         Command::Resume(args) => return workflow::resume(caller, args).await,
-        Command::Approve(args) => workflow::decide(caller, args, true).await?,
-        Command::Reject(args) => workflow::decide(caller, args, false).await?,
+        Command::Approve(args) => workflow::decide(caller, args.decide, true, args.result).await?,
+        Command::Reject(args) => workflow::decide(caller, args, false, None).await?,
         Command::Delete(many) => bulk::run(caller, bulk::Operation::Delete, many).await?,
         Command::Wait(one) if one.children => {
             let id = ids::job(caller, &one.id).await?;
@@ -100,7 +100,7 @@ async fn submit(caller: &Caller, mut args: Submit, parse: JobParser) -> anyhow::
         return batch::submit(caller, &file, &args.into_request()?, parse).await;
     }
     let (is_followed, is_waited_for) = (args.follow, args.wait);
-    let at = args.at;
+    let (at, replaces) = (args.at, args.unique_replace);
     for id in &mut args.after {
         *id = ids::job(caller, id).await?;
     }
@@ -111,9 +111,11 @@ async fn submit(caller: &Caller, mut args: Submit, parse: JobParser) -> anyhow::
         caller.client.submit_job(args.into_request()?).await?
     };
     if job.existing {
-        print::note(&format!("job {} has this unique key and is still unfinished", job.id));
+        let how = if replaces { "has taken this submission" } else { "is still unfinished" };
+        print::note(&format!("job {} has this unique key and {how}", job.id));
     }
-    if let Some(at) = at {
+    // `--delay-max` may have moved it.
+    if let Some(at) = at.and(job.scheduled_at.filter(|_| replaces)).or(at) {
         print::note(&format!("scheduled for {}", local::with_zone_name(&at)));
     }
     report_new_job(caller, &job, is_followed, is_waited_for, began.elapsed()).await

@@ -106,7 +106,19 @@ impl Client {
     /// # Errors
     /// [`Code::Conflict`](crate::Code::Conflict) if no step is waiting for approval.
     pub async fn approve_job(&self, id: &str, step: &str, comment: &str) -> Result<v0::Job, Error> {
-        let request = decision(id, step, comment);
+        self.approve_job_with(decision(id, step, comment)).await
+    }
+
+    /// Like [`Client::approve_job`], with all options, such as a result for later steps.
+    ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client, id: String) -> Result<(), stint_client::Error> {
+    /// let (step, result) = ("paid".into(), r#"{"amount":12}"#.into());
+    /// client.approve_job_with(stint_client::v0::DecideJobRequest { id, step, result, ..Default::default() }).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn approve_job_with(&self, request: v0::DecideJobRequest) -> Result<v0::Job, Error> {
         change!(self, WorkflowsClient.approve_job(request)).await
     }
 
@@ -137,5 +149,6 @@ impl Client {
 }
 
 fn decision(id: &str, step: &str, comment: &str) -> v0::DecideJobRequest {
-    v0::DecideJobRequest { id: id.to_owned(), step: step.to_owned(), comment: comment.to_owned() }
+    let [id, step, comment] = [id, step, comment].map(str::to_owned);
+    v0::DecideJobRequest { id, step, comment, result: String::new() }
 }

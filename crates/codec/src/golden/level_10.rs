@@ -31,6 +31,12 @@ fn holds_values_and_periods_match_the_golden_file() {
 }
 
 #[test]
+fn debouncing_and_triggers_match_the_golden_file() {
+    let encoded = of_level(Level::new(10), samples::events::commands(), &samples::events::parts());
+    assert_golden(include_str!("../../tests/golden/events.hex"), &encoded);
+}
+
+#[test]
 fn member_roles_match_the_golden_file() {
     let [replica, voter, leaving] = [1, 2, 3].map(|id| WorkerId::new(id).expect("an id"));
     let (role, level) = (MemberRole::Standby, Level::new(10));

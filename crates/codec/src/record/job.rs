@@ -1,10 +1,10 @@
 //! Encodes submissions, jobs and output lines.
 
 use stint_core::{
-    Attempt, AttemptEnd, Bulk, ChildSubmission, Children, CronLink, DefaultedField,
+    Attempt, AttemptEnd, Bulk, ChildSubmission, Children, CronLink, Debounce, DefaultedField,
     DefaultedFields, Ending, Job, JobExtra, JobResult, JobSpec, Line, Names, NewJob, NewJobExtra,
-    NumberedChild, Parent, Policy, Priority, RetryChain, SeriesPlace, Status, Stream, Timestamp,
-    TraceContext, UniqueUntil,
+    NumberedChild, Parent, Policy, Priority, Replace, RetryChain, SeriesPlace, Status, Stream,
+    Timestamp, TraceContext, UniqueUntil,
 };
 use stint_proto::log::v1 as pb;
 
@@ -26,7 +26,9 @@ record! {
         origin,
         extra,
     }
-    NewJobExtra => SubmitExtra { delay: delay_ms, is_only_retry, trace, submitted_by, submitter, is_restricted, returns_to }
+    NewJobExtra => SubmitExtra { delay: delay_ms, is_only_retry, trace, submitted_by, submitter, is_restricted, returns_to, replace }
+    Replace => Replace { delay_max: delay_max_ms }
+    Debounce => Debounce { since: since_ms, is_merged, replaced_by }
     TraceContext => TraceContext { parent, state }
     Job => Job {
         id,
@@ -79,6 +81,7 @@ record! {
             progress,
             first_day,
             revision,
+            debounce,
         },
     }
     JobSpec => JobSpec { action, parameters, capacity_map, deadline, stop_timeout }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use stint_core::{
     ActionName, ActionOffer, ActionTraits, Backoff, Declaration, Declarations, JobOptions,
-    OnWorkerLoss, ValueRules,
+    OnWorkerLoss, SignatureScheme, Trigger, ValueRules,
 };
 use stint_proto::log::v1 as pb;
 
@@ -19,10 +19,12 @@ record! {
         tags,
         placement,
         workflow,
+        trigger,
         defaults as JobOptions { deadline, stop_timeout, capacity_map, retries with RETRIES },
         declarations as Declarations { parameters, is_closed },
         values as ValueRules { is_large: has_large_values, version: code_version, reads_from: code_reads_from },
     }
+    Trigger => Trigger { scheme, secrets }
     ActionTraits => ActionTraits {
         on_worker_loss,
         has_children,
@@ -49,6 +51,7 @@ record! {
 }
 
 numbered! { OnWorkerLoss, "on_worker_loss" { Reclaim = 0, Abandon = 1 } }
+numbered! { SignatureScheme, "signature scheme" { Github = 0, Stripe = 1, Slack = 2, Standard = 3 } }
 
 /// An action's default retry count. Zero means unset.
 const RETRIES: Format<Option<u32>, u32> = Format {

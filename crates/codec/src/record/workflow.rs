@@ -74,7 +74,7 @@ record! {
     (usize, String) => PendingItem (index, value)
     ItemCounts => ItemCounts { total, succeeded, failed, skipped }
     Approval => Approval { message, times_out_at: times_out_at_ms, decision }
-    Decision => Decision { is_approved, by, comment }
+    Decision => Decision { is_approved, by, comment, result }
     EndReason => EndReason { kind, detail }
     After => After { jobs, when }
     Predecessor => Predecessor { job, conclusion }
@@ -118,6 +118,7 @@ numbered! {
         StepFailed = 9,
         MarkedDone = 10,
         WaitTimeout = 11,
+        Replaced = 12,
     }
 }
 

@@ -66,7 +66,7 @@ fn after() -> After {
 }
 
 fn decision() -> Decision {
-    Decision { is_approved: true, by: "ann".to_owned(), comment: "fine".to_owned() }
+    Decision { is_approved: true, by: "ann".to_owned(), comment: "fine".to_owned(), result: None }
 }
 
 pub(crate) fn commands() -> Vec<(&'static str, Command)> {

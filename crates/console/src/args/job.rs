@@ -69,7 +69,7 @@ pub enum Command {
     /// The other steps run again with their current commands.
     Resume(Resume),
     /// Approve a workflow step that is waiting for approval.
-    Approve(Decide),
+    Approve(Approve),
     /// Reject a workflow step that is waiting for approval, which fails the step.
     Reject(Decide),
     /// Wait for a job and its retries to finish, up to --timeout. The exit code reflects the outcome.
@@ -123,12 +123,22 @@ pub struct Resume {
 pub struct Decide {
     /// The job ID of the run or of its approval step.
     pub id: String,
-    /// The step, if several steps of the run are waiting for approval.
+    /// The step, if several steps of the run are waiting for approval, or if it is not waiting yet.
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     pub step: Option<String>,
     /// A comment to record with the decision.
     #[arg(long, value_name = "TEXT")]
     pub comment: Option<String>,
+}
+
+/// `stint job approve`.
+#[derive(Debug, Args)]
+pub struct Approve {
+    #[command(flatten)]
+    pub decide: Decide,
+    /// The step's result, which later steps read as {result:STEP}.
+    #[arg(long, value_name = "JSON", value_parser = NonEmptyStringValueParser::new())]
+    pub result: Option<String>,
 }
 
 /// `stint job wait`.
@@ -194,6 +204,13 @@ pub struct Submit {
     /// With --unique: hold the key until the job has finished, or only until it has started [default: finished].
     #[arg(long, value_name = "MOMENT", requires = "unique", value_parser = ["finished", "started"])]
     pub unique_until: Option<String>,
+    /// With --unique: replace the parameters, options and due time of the waiting job, or queue one more job if it has
+    /// started.
+    #[arg(long, requires = "unique", conflicts_with_all = ["unique_until", "after"])]
+    pub unique_replace: bool,
+    /// With --unique-replace: postpone the job to at most this long after its first submission.
+    #[arg(long, value_name = "DURATION", requires = "unique_replace")]
+    pub delay_max: Option<String>,
     /// Cancel the job if it is still waiting at this time, or after a duration such as 24h.
     #[arg(long, value_name = "TIME", value_parser = parse_future_time)]
     pub expires: Option<Timestamp>,
@@ -219,6 +236,8 @@ impl Submit {
             unique_key: self.unique.unwrap_or_default(),
             unique_until: self.unique_until.unwrap_or_default(),
             delay: self.delay.unwrap_or_default(),
+            unique_replace: self.unique_replace,
+            delay_max: self.delay_max.unwrap_or_default(),
             expires_at: self.expires,
             r#where: self.selector.unwrap_or_default(),
             prefer: self.prefer.unwrap_or_default(),

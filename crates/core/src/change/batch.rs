@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::change::expansion::Expansion;
-use crate::change::{correct, new_job, submit, workflow};
+use crate::change::{correct, debounce, new_job, submit, workflow};
 use crate::record::bounds::at_most;
 use crate::record::{
     Accepted, ActionName, Answer, Events, Job, JobId, NewJob, OldRule, Quota, Refusal, Reply,
@@ -30,12 +30,19 @@ pub(crate) fn admit_all(
         answers.push(batch.add(state, new).map_err(|refusal| (index, refusal))?);
     }
     events.reserve(2 * batch.jobs.len());
+    // A replacement can end a job, so it comes after the jobs that may wait for that one.
+    batch.jobs.sort_by_key(|job| job.debounce().is_some());
+    let mut merges = BTreeMap::new();
     for job in batch.jobs {
-        let retried = Some(job.retry_from).filter(|previous| *previous != job.id);
-        submit::insert_job(state, events, job, retried, &[]);
+        let (id, retried) = (job.id, Some(job.retry_from).filter(|previous| *previous != job.id));
+        let inserted = submit::insert_job(state, events, job, retried, &[]).id;
+        merges.extend((inserted != id).then_some((id, inserted)));
+    }
+    for answer in &mut answers {
+        *answer = merges.get(&answer.id).map_or(*answer, |id| Accepted { id: *id, is_new: false });
     }
     for (twin, at) in batch.twins {
-        correct::bring_forward(state, events, twin, at);
+        correct::bring_forward(state, events, merges.get(&twin).copied().unwrap_or(twin), at);
     }
     Ok(answers)
 }
@@ -78,10 +85,13 @@ impl Batch {
         let twin = key.as_ref().and_then(|key| {
             state.index.unique(&key.0, &key.1).or_else(|| self.unique.get(key).copied())
         });
+        if let Some(id) = debounce::merged_into(state, &new) {
+            return Ok(Accepted { id, is_new: false });
+        }
         if self.is_known(state, &new)? {
             return Ok(Accepted { id: new.id, is_new: false });
         }
-        if let Some(id) = twin {
+        if let Some(id) = twin.filter(|_| new.replace().is_none()) {
             if state.jobs.get(&id).is_none_or(|twin| new.may_move(twin)) {
                 self.twins.extend(new.due_at(state.now).map(|at| (id, at)));
             }

@@ -5,7 +5,7 @@
 //! [`State::next_deadline`] makes the leader propose another entry. Any entry can come in between, so every handler
 //! accepts that its job has finished or changed since the consequence was queued.
 
-use crate::change::{cancellation, hold, workflow};
+use crate::change::{cancellation, debounce, hold, workflow};
 use crate::record::{Consequence, ConsequenceKind, Event, Events};
 use crate::state::State;
 
@@ -41,7 +41,9 @@ fn drain(state: &mut State, events: &mut Events, more: fn(&mut State, &mut Event
 fn continue_deferred(state: &mut State, events: &mut Events) -> bool {
     wake_for_memory(state);
     let Some(next) = state.consequences.pop_deferred() else {
-        return hold::release_next(state, events) || workflow::run::start_next(state, events);
+        return debounce::end_next_outdated(state, events)
+            || hold::release_next(state, events)
+            || workflow::run::start_next(state, events);
     };
     handle(state, events, next);
     true

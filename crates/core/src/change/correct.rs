@@ -78,7 +78,7 @@ fn update(
     if parameters.is_some() && !job.has_own_parameters() {
         return Err(keeps_parameters(job));
     }
-    let (now, at) = (state.now, at.map(|at| at.max(state.now)));
+    let at = at.map(|at| at.max(state.now));
     if let Some((expires_at, due_at)) = job.policy.expires_at.zip(at)
         && expires_at <= due_at
     {
@@ -88,9 +88,8 @@ fn update(
     if let Some(parameters) = parameters {
         (new.spec, new.from_config) = corrected(state, job, parameters)?;
     }
-    // A job that is due keeps its place in the queue.
-    if let Some(at) = at.filter(|at| *at != job.claimable_at().max(now)) {
-        set_time(state, &mut new, at);
+    if let Some(at) = at {
+        move_to(state, &mut new, at);
     }
     let job = requeue(state, events, id, |job| *job = new);
     job.map(Reply::Submitted).ok_or(Refusal::NoSuchJob(id))
@@ -112,7 +111,12 @@ pub(crate) fn bring_forward(
 }
 
 /// Makes a job due at `at`. It keeps the time that it runs for, which its parameters and steps may have already.
-fn set_time(state: &State, job: &mut Job, at: Timestamp) {
+pub(crate) fn move_to(state: &State, job: &mut Job, at: Timestamp) {
+    let at = at.max(state.now);
+    // A job that is due keeps its place in the queue.
+    if at == job.claimable_at().max(state.now) {
+        return;
+    }
     job.extra_mut().scheduled = Some(job.scheduled_time());
     (job.last_updated, job.extra_mut().is_moved) = (state.now, true);
     let is_tick = job.extra().cron.is_some() && job.retry_from == job.id;
@@ -124,7 +128,7 @@ fn set_time(state: &State, job: &mut Job, at: Timestamp) {
     }
 }
 
-fn requeue(
+pub(crate) fn requeue(
     state: &mut State,
     events: &mut Events,
     id: JobId,

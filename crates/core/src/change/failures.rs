@@ -4,6 +4,8 @@
 //! for its children, because repeating both would do their work twice. The exception is a parent whose own process has
 //! succeeded: only its failed children are left to do.
 //!
+//! All values of a debounced key are one piece of work, for which the newest stands.
+//!
 //! A job that a failure has canceled is unresolved too. The leader retries it once its predecessor has a retry.
 //!
 //! Two simultaneous retries exclude each other by a marker among the recent ids. A later one finds the first in history,
@@ -13,7 +15,7 @@ use std::sync::Arc;
 
 use crate::change::health;
 use crate::record::{
-    AttemptEnd, CauseId, CronKind, EndKind, Event, Events, Exit, FailedJob, FailureGroup,
+    AttemptEnd, CauseId, CronKind, Debounce, EndKind, Event, Events, Exit, FailedJob, FailureGroup,
     FailureKey, Feature, Job, JobId, JobResult, LastError, NewJob, OldRule, Refusal, Status,
     Subject, Timestamp, limits,
 };
@@ -161,7 +163,13 @@ fn add(state: &mut State, job: &Job, error: Arc<LastError>) {
     let key = key_of(state, job, error.cause);
     let at = if key.is_scheduled { job.scheduled_time().at.min(now) } else { now };
     let (parent, after) = (job.extra().parent, failed_predecessor(state, job));
-    let failed = FailedJob { at, job: job.id, first: job.first(), parent, after };
+    let mut failed = FailedJob { at, job: job.id, first: job.first(), parent, after };
+    if let Some(key) = job.debounce().and(job.policy.unique_key.as_ref()) {
+        if state.index.debounced(&job.spec.action, key).is_some() {
+            return;
+        }
+        failed.first = state.debounce_id(&job.spec.action, key);
+    }
     state.failures.add(FailureGroup { key, error, since: now, latest: now, jobs: [failed].into() });
     if let Some(surplus) = state.failures.surplus() {
         state.failures.discard(surplus, now);
@@ -243,6 +251,14 @@ pub(crate) fn retried(state: &mut State, events: &mut Events, retry: &mut Job) {
     let unresolved = state.failures.job_of_work(retry.first()).unwrap_or(retry.retry_from);
     if let Some(error) = state.failures.error_of(unresolved) {
         retry.extra_mut().last_error = Some(error);
+    }
+    if let Some(key) = &retry.policy.unique_key
+        && state.failures.job_of_work(state.debounce_id(&retry.spec.action, key))
+            == Some(retry.retry_from)
+        && state.index.debounced(&retry.spec.action, key).is_none()
+    {
+        let debounce = Debounce { since: state.now, is_merged: false, replaced_by: None };
+        retry.extra_mut().debounce = Some(Box::new(debounce));
     }
     state.failures.remove(retry.retry_from);
     remember(state, retry.retry_from);

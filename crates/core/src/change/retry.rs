@@ -48,6 +48,7 @@ pub(crate) fn create(state: &mut State, events: &mut Events, failed: &Job, id: J
         submitted_by: failed.extra().submitted_by,
         trace: failed.extra().trace.clone(),
         cron: failed.extra().cron,
+        debounce: failed.extra().debounce.clone(),
         scheduled: new_job::inherited_time(state, failed),
         ..JobExtra::default()
     }

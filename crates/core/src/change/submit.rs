@@ -6,7 +6,7 @@ use crate::change::expansion::Expansion;
 use crate::change::new_job::{self, find_duplicate, waiting_job};
 use crate::change::offer::{self, action_is_known, action_is_open};
 use crate::change::period::{self, Way};
-use crate::change::{correct, dependants, failures, family, workflow};
+use crate::change::{correct, debounce, dependants, failures, family, workflow};
 use crate::record::bounds::{at_most, completed_within_limits, run_within_limits};
 use crate::record::{
     Adopted, Answer, ConsequenceKind, Event, Events, Feature, Job, JobExtra, JobId, NewJob,
@@ -17,13 +17,22 @@ use crate::state::{Shape, State};
 pub(crate) fn submit(state: &mut State, events: &mut Events, mut new: NewJob) -> Answer {
     // The proposer may not have seen the rename yet.
     state.resolve_alias(&mut new.spec.action);
+    if let Some(id) = debounce::merged_into(state, &new) {
+        return Ok(state
+            .jobs
+            .get(&id)
+            .cloned()
+            .map_or(Reply::SubmittedBefore(id), Reply::Submitted));
+    }
     if let Some(reply) =
         find_duplicate(state, new.id, new.id_sequence, |job| job.matches_ignoring_time(&new))?
     {
         return Ok(reply);
     }
     failures::check_only_retry(state, &new)?;
-    if let Some(twin) = job_with_same_key(state, &new).cloned() {
+    if new.replace().is_none()
+        && let Some(twin) = job_with_same_key(state, &new).cloned()
+    {
         let moved = new
             .due_at(state.now)
             .filter(|_| new.may_move(&twin))
@@ -71,7 +80,7 @@ pub(crate) fn admit(
 }
 
 /// Inserts a validated job. `retried` is the finished job that it retries, if any, and `adopted` has the steps that a
-/// run takes over from it.
+/// run takes over from it. A debounced job may change an older one instead, which is then returned.
 pub(crate) fn insert_job(
     state: &mut State,
     events: &mut Events,
@@ -81,6 +90,9 @@ pub(crate) fn insert_job(
 ) -> Arc<Job> {
     state.index.share(&mut new);
     state.submitters.share(&mut new);
+    if let Some(merged) = debounce::replace(state, events, &new) {
+        return merged;
+    }
     state.record_period(&new);
     if let Some(job) = retried {
         events.push(Event::Retried { job, by: new.id });
@@ -105,6 +117,7 @@ pub(crate) fn insert_job(
 
 /// Validates a submission and builds its job. The caller still has to check the shape and byte limits.
 pub(crate) fn build_job(state: &State, mut new: NewJob) -> Result<Job, Refusal> {
+    let debounce = debounce::prepare(state, &mut new)?;
     new.scheduled_at = new.start_time(state.now);
     let values = state.value_rules(&new.spec.action);
     let is_bare = new.spec.record_version(values.version);
@@ -150,6 +163,7 @@ pub(crate) fn build_job(state: &State, mut new: NewJob) -> Result<Job, Refusal> 
         trace,
         cron,
         scheduled,
+        debounce,
         ..JobExtra::default()
     }
     .into();
@@ -209,6 +223,9 @@ fn within_limits(state: &State, new: &NewJob) -> Result<(), Refusal> {
     if let Some(trace) = new.extra.as_ref().and_then(|extra| extra.trace.as_ref()) {
         at_most("length of the traceparent", trace.parent.len(), limits::TRACE_PARENT_BYTES_MAX)?;
         at_most("length of the tracestate", trace.state.len(), limits::TRACE_STATE_BYTES_MAX)?;
+    }
+    if debounce::will_merge(state, new) {
+        return Ok(());
     }
     if state.jobs.len() >= limits::LIVE_JOBS_MAX {
         return Err(Refusal::QueueFull { limit: limits::LIVE_JOBS_MAX });

@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use crate::record::bounds::{at_most, truncated};
 use crate::record::{
-    ActionName, CronPolicy, DeclaredAction, GRANTS_MAX, Grants, OldRule, Refusal, Rule, RuleKey,
-    Step, Subject, TEAMS_MAX, TeamAccount, TeamId, TeamName, limits,
+    ActionName, CronPolicy, DeclaredAction, Feature, GRANTS_MAX, Grants, OldRule, Refusal, Rule,
+    RuleKey, Step, StepKind, Subject, TEAMS_MAX, TeamAccount, TeamId, TeamName, limits,
 };
 use crate::state::State;
 
@@ -237,5 +237,14 @@ pub(crate) fn check_grants(state: &State, grants: &Grants) -> Result<(), Refusal
     if let Some(team) = grants.teams.keys().find(|team| state.team(team).is_none()) {
         return Err(Refusal::NoSuchTeam(truncated(team)));
     }
-    grants.actions.iter().try_for_each(|action| super::offer::action_is_open(state, action))
+    let mut others = grants.actions.iter().filter(|action| !is_approval(state, action));
+    others.try_for_each(|action| super::offer::action_is_open(state, action))
+}
+
+/// Checks whether a name is that of an approval step, which a token can then decide.
+fn is_approval(state: &State, name: &ActionName) -> bool {
+    let workflow = state.owner_of_step(name).and_then(|owner| state.workflow(owner));
+    let mut steps = workflow.into_iter().flat_map(|workflow| workflow.steps());
+    state.level.supports(Feature::OutsideEvents)
+        && steps.any(|step| step.action == *name && matches!(step.kind, StepKind::Approval { .. }))
 }

@@ -33,6 +33,8 @@ pub struct ActionOffer {
     pub placement: Option<Arc<Placement>>,
     /// The steps, if the action is a workflow. Only a declared action can have them, and no worker runs it.
     pub workflow: Option<Arc<Workflow>>,
+    /// The webhooks that start its jobs. Only that of a declared action has an effect.
+    pub trigger: Option<Box<crate::record::Trigger>>,
 }
 
 impl ActionOffer {

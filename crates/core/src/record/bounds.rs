@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::record::{
     ActionName, ActionOffer, Alerts, Calendar, CapacityMap, DISCONNECT_TIMEOUT_MAX, DeclaredAction,
     DeclaredOffer, Feature, JobResult, JobSpec, Level, Parameters, PerKey, Profile, Refusal, Rule,
-    SeriesPlace, TEAM_MEMBERS_MAX, ValueRules, check_labels, limits,
+    SeriesPlace, TEAM_MEMBERS_MAX, Trigger, ValueRules, check_labels, limits,
 };
 
 pub(crate) fn at_most<N: Ord + TryInto<u64>>(
@@ -212,6 +212,8 @@ fn offer_within_limits(level: Level, offer: &ActionOffer) -> Result<(), Refusal>
     let longest = declared.keys().map(String::len).max().unwrap_or(0);
     at_most("length of a parameter name", longest, limits::NAME_BYTES_MAX)?;
     at_most("number of tags", offer.tags.len(), ActionOffer::TAGS_MAX)?;
+    let secrets = offer.trigger.as_ref().map_or(0, |trigger| trigger.secrets.len());
+    at_most("number of secrets of a trigger", secrets, Trigger::SECRETS_MAX)?;
     at_most("code_version", offer.values.version.unwrap_or(0), limits::CODE_VERSION_MAX)?;
     at_most("concurrency", offer.traits.concurrency, limits::CONCURRENCY_MAX)?;
     let retries = offer.defaults.retries.unwrap_or(0);
@@ -234,6 +236,7 @@ pub(crate) fn bytes_of(offer: &ActionOffer) -> usize {
         + offer.tags.iter().map(String::len).sum::<usize>()
         + offer.workflow.as_ref().map_or(0, |workflow| workflow.bytes())
         + offer.placement.as_ref().map_or(0, |placement| placement.bytes())
+        + offer.trigger.iter().flat_map(|it| &it.secrets).map(String::len).sum::<usize>()
         + declared.iter().map(|(name, declared)| name.len() + declared.bytes()).sum::<usize>()
         + capacity.map(|(name, _)| name.len()).sum::<usize>()
 }

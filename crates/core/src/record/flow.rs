@@ -166,16 +166,19 @@ pub struct Approval {
     pub message: String,
     /// Set at the release, if the step has a timeout.
     pub times_out_at: Option<Timestamp>,
+    /// A blocked step keeps its decision until it is released.
     pub decision: Option<Decision>,
 }
 
-/// A person's answer to an approval step.
+/// The answer to an approval step.
 #[derive(Debug, Clone, PartialEq, Eq, GetSize)]
 pub struct Decision {
     pub is_approved: bool,
     /// The user's name, or empty if the caller is anonymous.
     pub by: String,
     pub comment: String,
+    /// The result for later steps. Only a command has it: the state keeps it as the result of the step's job.
+    pub result: Option<String>,
 }
 
 /// The way in which a job starts, if that is not at once and from the beginning.
@@ -252,6 +255,11 @@ impl Job {
     /// Checks whether the job is a released approval step that has no decision yet.
     pub fn awaits_approval(&self) -> bool {
         self.approval().is_some() && self.status == Status::Waiting && !self.is_blocked()
+    }
+
+    /// Checks whether the job is an approval step that has no decision yet, even if it is blocked.
+    pub fn is_undecided(&self) -> bool {
+        self.approval().is_some_and(|it| it.decision.is_none()) && self.status == Status::Waiting
     }
 
     pub fn end_reason(&self) -> Option<&EndReason> {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::record::bounds::count;
 use crate::record::{
-    ActionName, ActionTraits, Alarm, CapacityMap, Children, CronId, DefaultedField,
+    ActionName, ActionTraits, Alarm, CapacityMap, Children, CronId, Debounce, DefaultedField,
     DefaultedFields, Detail, Ending, Epoch, Flow, JobId, JobOptions, JobResult, LastError, LeaseId,
     Names, NewJob, OnWorkerLoss, Parameters, Policy, ReportedProgress, ScheduledTime, SeriesPlace,
     Span, Status, Timeout, Timestamp, TokenHash, TraceContext, Usage, WorkerId, WorkflowRun,
@@ -140,6 +140,7 @@ pub struct JobExtra {
     pub progress: Option<Arc<ReportedProgress>>,
     /// The day of `created_at` before a reset of log time changed it. Read it with [`Job::output_day`].
     pub first_day: Option<u32>,
+    pub debounce: Option<Box<Debounce>>,
 }
 
 /// A summary of the earlier jobs in a retry chain.
@@ -188,6 +189,7 @@ impl JobExtra {
         flow: None,
         progress: None,
         first_day: None,
+        debounce: None,
     };
 }
 
@@ -372,15 +374,17 @@ impl Job {
     /// A submission without a time matches a job that was scheduled at its creation. Any time matches one that has moved.
     pub fn matches_submission(&self, new: &NewJob) -> bool {
         let at = new.start_time(self.created_at).unwrap_or(self.created_at);
-        self.matches_ignoring_time(new) && (self.scheduled_at == at || self.extra().is_moved)
+        let has_moved = self.extra().is_moved || self.debounce().is_some();
+        self.matches_ignoring_time(new) && (self.scheduled_at == at || has_moved)
     }
 
     /// Checks whether `new` describes this job, ignoring the scheduled time.
     pub(crate) fn matches_ignoring_time(&self, new: &NewJob) -> bool {
-        self.is_submitted_as(&new.spec, new.retries)
-            && self.extra().parent == new.parent_id()
-            && self.policy == new.policy
-            && self.retry_from == new.retry_from.unwrap_or(new.id)
+        self.has_merged_past(new)
+            || self.is_submitted_as(&new.spec, new.retries)
+                && self.extra().parent == new.parent_id()
+                && self.policy == new.policy
+                && self.retry_from == new.retry_from.unwrap_or(new.id)
     }
 
     /// Checks whether the job has finished, after which only deletion can change it. That includes a job that

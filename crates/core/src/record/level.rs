@@ -43,6 +43,12 @@ pub enum Feature {
 
     /// A process runs several jobs at once.
     SharedProcesses,
+
+    /// A submission can replace the waiting job that has its unique key.
+    Debouncing,
+
+    /// Webhooks start jobs, and an approval can have a result and precede its step.
+    OutsideEvents,
 }
 
 impl Feature {
@@ -56,6 +62,8 @@ impl Feature {
             | Self::PeriodOutcomes
             | Self::Takeovers
             | Self::SharedProcesses
+            | Self::Debouncing
+            | Self::OutsideEvents
             | Self::LargeValues => Level(10),
         }
     }

@@ -64,7 +64,7 @@ impl Hold {
     pub(crate) fn caused_by(job: &Job) -> [(Self, bool); 3] {
         [
             (Self::Turn(job.id), true),
-            (Self::Key(job.id), job.held_key().is_some()),
+            (Self::Key(job.id), job.held_key().is_some() && job.outdated_by().is_none()),
             (Self::Parent(job.id), job.hold().is_some()),
         ]
     }

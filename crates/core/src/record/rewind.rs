@@ -108,6 +108,9 @@ impl Rewind {
         } else if self.was_due_at_once(job, created_at) {
             job.scheduled_at = job.created_at;
         }
+        if job.debounce().is_some() {
+            self.events(job.extra_mut().debounce.as_mut().map(|it| &mut it.since));
+        }
         // A write would allocate the extra fields of a plain queued job.
         if job.extra().attempts.is_empty() && job.extra().flow.is_none() {
             return;

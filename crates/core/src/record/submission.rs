@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use crate::record::{
-    After, Bulk, Command, Job, JobId, NewJob, Parameters, SENDER_PREFIX, Span, Start, Timestamp,
+    After, Bulk, Command, Job, JobId, NewJob, Parameters, Replace, SENDER_PREFIX, Span, Start,
+    Timestamp,
 };
 
 /// The rarely used fields of a [`NewJob`].
@@ -23,6 +24,7 @@ pub struct NewJobExtra {
     pub is_restricted: bool,
     /// The unfinished parent of the canceled job that this one retries. The retry takes that child's place.
     pub returns_to: Option<JobId>,
+    pub replace: Option<Replace>,
 }
 
 /// The W3C trace context that a job's process continues.

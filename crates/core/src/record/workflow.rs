@@ -396,10 +396,7 @@ impl Step {
             let is_whole_parameter = key == "parameters" && template.whole_result().is_some();
             for source in template.results().filter_map(|name| steps.get(name)) {
                 let name = &source.name;
-                if matches!(source.kind, StepKind::Approval { .. }) {
-                    return Err(self.error(key, format!("the approval \"{name}\" has no result")));
-                }
-                if source.only_waits() {
+                if matches!(source.kind, StepKind::Wait { .. }) {
                     return Err(
                         self.error(key, format!("the `wait_for` step \"{name}\" has no result"))
                     );

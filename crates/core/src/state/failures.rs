@@ -288,6 +288,12 @@ impl Failures {
 }
 
 impl State {
+    /// Returns the id that stands for all values of a debounced key, such as in [`FailedJob::first`].
+    pub(crate) fn debounce_id(&self, action: &ActionName, key: &str) -> JobId {
+        let action = self.identities.of_action(action);
+        LOWEST_ID.derive(Timestamp::ZERO, &format!("{}\n{key}", action.key()))
+    }
+
     /// Returns the cause of a finished job, if its work is unresolved.
     pub fn unresolved_cause(&self, id: JobId) -> Option<CauseId> {
         self.failures.group_of(id).map(|group| group.key.cause)

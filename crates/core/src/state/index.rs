@@ -56,6 +56,8 @@ struct ActionJobs {
     keys: Keys,
     by_cron: BTreeMap<CronId, BTreeSet<JobId>>,
     by_unique_key: BTreeMap<String, JobId>,
+    /// The job with the newest value of each debounced key. It may be waiting for the key.
+    debounced: BTreeMap<String, JobId>,
     /// The number of jobs by [`Shape::unpinned`].
     shapes: BTreeMap<Shape, usize>,
     /// The number of runs by graph.
@@ -83,6 +85,7 @@ impl Index {
             let other = own.by_unique_key.insert(key.clone(), job.id);
             assert!(other.is_none(), "job {} has the same unique key as {other:?}", job.id);
         }
+        own.debounced.extend(job.debounced_key().map(|key| (key.clone(), job.id)));
         if let Some(graph) = graph_of(job) {
             *own.graphs.entry(graph).or_default() += 1;
         }
@@ -106,6 +109,9 @@ impl Index {
         }
         if let Some(key) = job.held_key() {
             own.by_unique_key.remove(key);
+        }
+        if let Some(key) = job.debounced_key() {
+            own.debounced.remove(key);
         }
         if let Some(graph) = graph_of(job) {
             decrement(&mut own.graphs, &graph);
@@ -179,6 +185,11 @@ impl Index {
     /// Returns the action's live job with this unique key.
     pub(crate) fn unique(&self, action: &str, key: &str) -> Option<JobId> {
         self.by_action.get(action)?.by_unique_key.get(key).copied()
+    }
+
+    /// Returns the action's live job with the newest value of a debounced key.
+    pub(crate) fn debounced(&self, action: &str, key: &str) -> Option<JobId> {
+        self.by_action.get(action)?.debounced.get(key).copied()
     }
 
     /// Returns the number of running jobs of the action.

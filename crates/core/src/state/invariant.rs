@@ -299,8 +299,9 @@ fn check_family(state: &State) -> Result<(), Violation> {
 
 /// Checks the unique-key and expiry indexes. An expired job may only be live while it waits for its children.
 fn check_policy(state: &State, job: &Job) -> Result<(), Violation> {
-    if let Some(key) = job.held_key() {
-        let holder = state.index.unique(&job.spec.action, key);
+    let holder = job.held_key().map(|key| state.index.unique(&job.spec.action, key));
+    let newest = job.debounced_key().map(|key| state.index.debounced(&job.spec.action, key));
+    for holder in holder.into_iter().chain(newest) {
         if holder != Some(job.id) {
             return Err(Violation::Unique(job.id, holder.unwrap_or(job.id)));
         }

@@ -129,7 +129,9 @@ impl State {
     /// Checks whether a restore holds a job or still delays it, or whether the job is due and maintenance keeps it from starting.
     pub fn is_held(&self, job: &Job) -> bool {
         let is_due = job.is_claimable() && job.claimable_at() <= self.now;
-        job.hold().is_some()
+        let root = job.step().and_then(|link| self.job(link.root)).map_or(job, AsRef::as_ref);
+        let is_next_value = root.debounce().is_some() && matches!(root.hold(), Some(Hold::Key(_)));
+        job.hold().is_some() && !is_next_value
             || self.restore_of(job).is_some()
             || is_due && self.maintenance_of_job(job).is_some()
     }

@@ -3,8 +3,10 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use crate::record::JobId;
 use crate::record::limits::RECENTLY_ENDED_MAX;
+use crate::record::{JobId, Timestamp};
+
+const LOW_HALF: u128 = (1 << 64) - 1;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Recent {
@@ -36,6 +38,26 @@ impl Recent {
         self.ids.contains(&id)
     }
 
+    /// Remembers that the job `into` has taken the values of the submission `id`.
+    pub(crate) fn push_merge(&mut self, sequence: u64, id: JobId, into: JobId) {
+        let into = u128::from_be_bytes(into.to_bytes());
+        for (tag, half) in merge_tags(id).into_iter().zip([into >> 64, into & LOW_HALF]) {
+            let entry = from_bits(tag | half);
+            if !self.contains(entry) {
+                self.push(sequence, entry);
+            }
+        }
+    }
+
+    /// Returns the job that has taken the values of the submission `id`.
+    pub(crate) fn merged_into(&self, id: JobId) -> Option<JobId> {
+        let [high, low] = merge_tags(id).map(|tag| {
+            let entry = self.ids.range(from_bits(tag)..=from_bits(tag | LOW_HALF)).next()?;
+            Some(u128::from_be_bytes(entry.to_bytes()) & LOW_HALF)
+        });
+        Some(from_bits((high? << 64) | low?))
+    }
+
     /// Checks whether every job that finished since command `id_sequence` is still remembered.
     pub(crate) fn remembers_since(&self, id_sequence: u64) -> bool {
         id_sequence >= self.floor
@@ -48,4 +70,14 @@ impl Recent {
     pub(crate) fn iter(&self) -> impl Iterator<Item = (u64, JobId)> {
         self.ended.iter().copied()
     }
+}
+
+/// A merge takes two entries. Each has a hash of the submission's id in its high half, and one half of the job's id.
+fn merge_tags(id: JobId) -> [u128; 2] {
+    ["merged", "merged into"]
+        .map(|why| u128::from_be_bytes(id.derive(Timestamp::ZERO, why).to_bytes()) << 64)
+}
+
+const fn from_bits(bits: u128) -> JobId {
+    JobId::from_bytes(bits.to_be_bytes())
 }

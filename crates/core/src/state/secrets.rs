@@ -65,6 +65,12 @@ impl State {
         names.into_iter().filter_map(usable).collect()
     }
 
+    /// Returns the secrets that may sign the webhooks of an action's trigger.
+    pub fn secrets_for_trigger(&self, action: &DeclaredAction) -> Vec<Arc<StoredSecret>> {
+        let names = action.offer.trigger.iter().flat_map(|trigger| &trigger.secrets);
+        names.filter_map(|name| self.usable_secret(action.team.as_ref(), name.clone())).collect()
+    }
+
     /// Returns the secrets that the holder of a job's lease may receive.
     ///
     /// An action from a worker's own configuration gets none. The cluster does not know its definition, so the

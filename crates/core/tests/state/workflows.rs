@@ -1,11 +1,13 @@
 //! Tests workflows and jobs that wait for other jobs, with an example for each rule.
 
 mod after;
+mod approvals;
 mod budget;
 mod cancel;
 mod cluster;
 mod concurrency;
 mod cost;
+mod debounce;
 mod declare;
 mod edits;
 mod fairness;

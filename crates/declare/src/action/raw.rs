@@ -11,6 +11,7 @@ use serde::{Deserialize, Deserializer};
 use stint_core::{Declaration, OnWorkerLoss, Placement, Prefer, Selector};
 use toml::Spanned;
 
+use super::trigger::TriggerTable;
 use super::{Action, BackoffValue, SHELL};
 use crate::schema::{Amounts, StringList, Strings, Table, Text, table, value, variants};
 use crate::text::{Delay, Length, Size, Time, Umask};
@@ -77,6 +78,7 @@ table! {
     merge_stderr: Option<bool> => merges_stderr,
     pub(super) wait_for_background: Option<bool> => waits_for_background,
     pub(super) leave_background: Option<Spanned<bool>> => leaves_background,
+    pub(super) trigger: Option<Spanned<TriggerTable>> => trigger,
 }
 
 table! {

@@ -38,6 +38,11 @@ pub fn configured_action(name: &str, mut raw: Spanned<Raw>) -> Result<Action, Ve
         false,
         &mut errors,
     );
+    if let Some(trigger) = &raw.get_ref().trigger {
+        let what =
+            format!("actions.{name}.trigger: only an action in a jobs file can have a trigger");
+        errors.push(KeyError::new(&trigger.span(), &what));
+    }
     if errors.is_empty() { action(name, raw) } else { Err(errors) }
 }
 

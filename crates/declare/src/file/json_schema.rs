@@ -101,7 +101,7 @@ fn describe(parse: Parser<'_>) -> Value {
     for (name, sample) in [("integer", "1"), ("number", "0.5"), ("boolean", "true")] {
         forms.extend(accepts(sample).then(|| json!({ "type": name })));
     }
-    if accepts("[]") || accepts("['a']") {
+    if accepts("[]") || accepts("['a']") || accepts("['{secret:a}']") {
         forms.push(
             json!({ "type": "array", "items": describe(&|item| parse(&format!("[{item}]"))) }),
         );

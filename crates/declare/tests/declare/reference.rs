@@ -38,6 +38,11 @@ const SECTIONS: &[Section] = &[
     section("Parameter", "[actions.a]\nshell = 'true'\n[actions.a.parameters.p]", &[]),
     section("Backoff", "[actions.a]\nshell = 'true'\n[actions.a.backoff]", &["first = '1s'"]),
     section("Container", "[actions.a.container]", &["image = 'alpine'"]),
+    section(
+        "Trigger",
+        "[actions.a]\nshell = 'true'\n[actions.a.trigger]",
+        &["verify = 'github'", "secret = '{secret:s}'"],
+    ),
     section("Schedule", "[[actions.a.schedules]]", &["schedule = '@daily'"]),
     section("Calendar", "[calendars.c]", &[]),
     section("Action config", "[action_configs.a]", &[]),

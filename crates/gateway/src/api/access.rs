@@ -74,6 +74,8 @@ pub(super) enum Auth {
     Run(RunIdentity),
     /// A check URL, valid for one report. The user name is `check:NAME`.
     Check { user: String, check: String },
+    /// A webhook with a valid signature. The user name is `trigger:SCHEME`.
+    Trigger { user: String },
 }
 
 /// The identity behind a run token.
@@ -128,7 +130,7 @@ impl Caller {
         Origin {
             user: self.user().unwrap_or_default().to_owned(),
             token: match &self.auth {
-                Auth::Open | Auth::Check { .. } => None,
+                Auth::Open | Auth::Check { .. } | Auth::Trigger { .. } => None,
                 Auth::User(token) => Some(token.id),
                 Auth::Run(run) => Some(run.token),
             },
@@ -143,7 +145,7 @@ impl Caller {
             Auth::Open => None,
             Auth::User(token) => Some(&token.user),
             Auth::Run(run) => Some(&run.name),
-            Auth::Check { user, .. } => Some(user),
+            Auth::Check { user, .. } | Auth::Trigger { user } => Some(user),
         }
     }
 
@@ -160,9 +162,11 @@ impl Caller {
                 let names = std::iter::once(token.user.as_str()).chain(token.grants.names());
                 names.collect::<Vec<_>>().join("\n").into()
             }
-            Auth::User(_) | Auth::Open | Auth::Run(_) | Auth::Check { .. } => {
-                self.user().unwrap_or_default().into()
-            }
+            Auth::User(_)
+            | Auth::Open
+            | Auth::Run(_)
+            | Auth::Check { .. }
+            | Auth::Trigger { .. } => self.user().unwrap_or_default().into(),
         }
     }
 
@@ -185,7 +189,9 @@ impl Caller {
                 token: Some(token.id),
                 expires_at: token.expires_at,
             },
-            Auth::Check { user, .. } => CallerInfo { user: user.clone(), ..CallerInfo::default() },
+            Auth::Check { user, .. } | Auth::Trigger { user } => {
+                CallerInfo { user: user.clone(), ..CallerInfo::default() }
+            }
             Auth::Open => CallerInfo { role: Some(Role::Admin), ..CallerInfo::default() },
             Auth::Run(run) => CallerInfo {
                 user: run.name.clone(),
@@ -200,7 +206,7 @@ impl Caller {
         let team = match &self.auth {
             Auth::User(token) => team_of_token(token),
             Auth::Run(run) => run.team.as_ref(),
-            Auth::Open | Auth::Check { .. } => None,
+            Auth::Open | Auth::Check { .. } | Auth::Trigger { .. } => None,
         };
         team.cloned()
             .map_or_else(|| Client::new(self.user(), self.context.remote.ip()), Client::Team)
@@ -372,7 +378,7 @@ impl Api {
     fn is_still_authorized(&self, caller: &Caller) -> bool {
         match &caller.auth {
             Auth::Open => self.is_open(),
-            Auth::Check { .. } => false,
+            Auth::Check { .. } | Auth::Trigger { .. } => false,
             Auth::User(token) => {
                 token.is_valid_at(self.replica.now())
                     && self.token(token.id).is_some_and(|now| now.grants == token.grants)

@@ -210,6 +210,9 @@ fn check_rights(
         Auth::Run(run) if run.may_back_up && operation == Operation::Backup => return Ok(()),
         Auth::Run(_) if RUN_OPERATIONS.contains(&operation) => return Ok(()),
         Auth::Run(run) => beyond_run_token(&run.name),
+        Auth::Trigger { user } => {
+            format!("{user}: a webhook can only start the job of its trigger")
+        }
         Auth::Check { user, check } => match (operation, resource) {
             (Operation::ReportCheck, Resource::Any) => return Ok(()),
             (Operation::ReportCheck, Resource::Check(name)) if name == check => return Ok(()),

@@ -131,7 +131,7 @@ impl Api {
             let index = usize::from(position);
             check_spec_size("submission", &job.spec)
                 .and_then(|()| caller.check_may_submit(&job.spec.action))
-                .and_then(|()| self.check_no_imitation(caller, &job.spec))
+                .and_then(|()| self.check_no_imitation(caller, &job.spec, job.replace.is_some()))
                 .and_then(|()| patterns.check(&self.replica, &job.spec))
                 .map_err(|error| error.in_batch(index))?;
             let own = job

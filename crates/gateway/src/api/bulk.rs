@@ -80,6 +80,7 @@ impl BulkOperation {
             Self::Retry if state.is_period_taken(job) => {
                 "another job of its schedule has its period"
             }
+            Self::Retry if retries::is_outdated(state, job) => "its unique key has a newer value",
             Self::Dismiss if !retries::is_undone(state, job) => "did not fail",
             Self::Retry | Self::Dismiss => return None,
         })

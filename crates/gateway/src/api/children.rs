@@ -54,7 +54,7 @@ impl Api {
         for (new, slot) in jobs
             .iter_mut()
             .zip(&mut found)
-            .filter(|(new, _)| caller.submitter_of(&new.spec.action).is_none())
+            .filter(|(new, _)| new.extra.as_ref().is_none_or(|extra| extra.submitted_by.is_none()))
         {
             let only = if let Some(Start::Only(step)) = new.start.as_deref() { step } else { "" };
             let work = work_of(&new.spec.action, only, new.spec.parameters.iter().flatten());

@@ -90,7 +90,7 @@ impl Api {
             all.remove(Parameters::VERSION);
         }
         all.overlay(&correction.parameters);
-        self.check_no_imitation(caller, spec)?;
+        self.check_no_imitation(caller, spec, false)?;
         Patterns::default().check(&self.replica, spec)
     }
 

@@ -1,4 +1,5 @@
-//! Follow-ups: the independent jobs that a run submits, of the actions in its `submits` and its application.
+//! Follow-ups: the independent jobs that a run submits, of the actions in its `submits` and its application, or
+//! with `uniqueReplace`.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -33,6 +34,11 @@ impl Caller {
     pub(super) fn submitter_of(&self, action: &str) -> Option<JobId> {
         let Auth::Run(run) = &self.auth else { return None };
         run.submits.contains(action).then_some(run.first)
+    }
+
+    /// Returns the first job of a calling run's retry chain.
+    pub(super) const fn first_try(&self) -> Option<JobId> {
+        if let Auth::Run(run) = &self.auth { Some(run.first) } else { None }
     }
 
     /// Returns whether the caller is a run, and it or an earlier try has submitted `job` as a follow-up.

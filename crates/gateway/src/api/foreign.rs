@@ -32,6 +32,7 @@ impl Api {
         &self,
         caller: &Caller,
         spec: &JobSpec,
+        is_debounced: bool,
     ) -> Result<(), ApiError> {
         let Some(given) = &spec.parameters else { return Ok(()) };
         if !Notification::PARAMETERS.iter().any(|name| given.contains_key(name)) {
@@ -40,7 +41,7 @@ impl Api {
         let is_refused = |state: &State| {
             let is_restricted = match caller.parent() {
                 // A child never counts as a notification.
-                Some(_) => caller.submitter_of(&spec.action).is_some(),
+                Some(_) => is_debounced || caller.submitter_of(&spec.action).is_some(),
                 None => !View::of(&caller.auth, Operation::GetJob)
                     .has_team(state.team_of_action(&spec.action)),
             };

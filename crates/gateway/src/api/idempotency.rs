@@ -73,7 +73,7 @@ pub(super) fn hash_parts(parts: &[&[u8]]) -> u128 {
     u128::from_be_bytes(*hash.first_chunk().expect("a SHA-256 has more than 16 bytes"))
 }
 
-fn id_of(bits: u128) -> JobId {
+pub(super) fn id_of(bits: u128) -> JobId {
     JobId::from_bytes(Builder::from_custom_bytes(bits.to_be_bytes()).into_uuid().into_bytes())
 }
 

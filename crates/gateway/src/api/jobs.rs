@@ -138,7 +138,7 @@ impl Api {
     ) -> Result<JobView, ApiError> {
         check_spec_size("submission", &new.spec)?;
         caller.check_may_submit(&new.spec.action)?;
-        self.check_no_imitation(caller, &new.spec)?;
+        self.check_no_imitation(caller, &new.spec, new.replace.is_some())?;
         Patterns::default().check(&self.replica, &new.spec)?;
         let generated = self.replica.with_state(stint_core::State::sequence);
         let has_key = new.key.is_some();

@@ -86,6 +86,9 @@ impl Api {
         };
         let is_taken = self.replica.with_state(|state| state.is_period_taken(&job));
         let how = how.or(is_taken.then_some("has left its period to a later job of its schedule"));
+        let is_outdated = self.replica.with_state(|state| is_outdated(state, &job));
+        let how =
+            how.or(is_outdated.then_some("has an older value than a later job of its unique key"));
         let is_repeated = how.is_none() && self.is_repeated_by_parent(caller, &job).await?;
         if let Some(how) = how.or(is_repeated.then_some("is left to the retry of its parent")) {
             // The state is newer than the record, so the reason may be that a copy of this call has just taken effect.
@@ -333,6 +336,12 @@ fn check_not_a_step(job: &Job) -> Result<(), ApiError> {
 /// Checks whether a job is unresolved, or has failed without a retry.
 pub(super) fn is_undone(state: &State, job: &Job) -> bool {
     job.is_failed_work() || state.unresolved_cause(job.id).is_some()
+}
+
+/// Checks whether a newer value has replaced a debounced job, or has settled its failure.
+pub(super) fn is_outdated(state: &State, job: &Job) -> bool {
+    state.unresolved_cause(job.id).is_none()
+        && job.debounce().is_some_and(|it| it.replaced_by.is_some() || job.is_failed_work())
 }
 
 /// Checks whether a retry of the job keeps the steps that have succeeded.

@@ -76,7 +76,7 @@ impl Api {
     }
 }
 
-/// Returns warnings about values that are lost, or that a restore would lose. They name no secret, because
+/// Returns warnings about values that are lost or missing, or that a restore would lose. They name no secret, because
 /// every team can read them.
 pub(super) fn warnings(state: &State) -> impl Iterator<Item = String> {
     let lost = state.secrets().filter(|secret| secret.is_lost()).count();
@@ -90,5 +90,7 @@ pub(super) fn warnings(state: &State) -> impl Iterator<Item = String> {
             stint_text::counted(lost, "stored secret")
         )
     });
-    lost.into_iter().chain(is_unprotected.then(|| unprotected.to_owned()))
+    lost.into_iter()
+        .chain(is_unprotected.then(|| unprotected.to_owned()))
+        .chain(super::triggers::warning(state))
 }

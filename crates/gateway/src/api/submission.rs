@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use stint_core::limits::{ENCODING_BYTES_MAX, TRACE_STATE_BYTES_MAX};
 use stint_core::{
-    After, JobId, JobSpec, NewJob, NewJobExtra, Parameters, Placement, Policy, Prefer, Span, Start,
-    Timestamp, TraceContext, UniqueUntil, is_encoding,
+    After, JobId, JobSpec, NewJob, NewJobExtra, Parameters, Placement, Policy, Prefer, Replace,
+    Span, Start, Timestamp, TraceContext, UniqueUntil, is_encoding,
 };
 use stint_proto::v0;
 use stint_trace::TraceParent;
@@ -24,6 +24,7 @@ pub(crate) struct Submission {
     pub(crate) scheduled_at: Option<Timestamp>,
     /// The time until the earliest start, instead of `scheduled_at`.
     delay: Option<Span>,
+    pub(super) replace: Option<Replace>,
     trace: Option<Arc<TraceContext>>,
     pub(crate) policy: Policy,
     /// The jobs to wait for. `after` looks up their outcomes before the job is proposed.
@@ -39,6 +40,7 @@ pub(crate) struct Submission {
 
 impl Submission {
     pub(crate) fn from_request(request: v0::SubmitJobRequest) -> Result<Self, ApiError> {
+        let replace = replace_of(&request)?;
         let (scheduled_at, delay) = start_time(request.scheduled_at, &request.delay)?;
         let v0::SubmitJobRequest { capacity_map, deadline, stop_timeout, retries, .. } = request;
         let (spec, retries) = parse::job_options(capacity_map, &deadline, &stop_timeout, retries)?
@@ -79,6 +81,7 @@ impl Submission {
             retries,
             scheduled_at,
             delay,
+            replace,
             trace,
             policy,
             after,
@@ -96,6 +99,7 @@ impl Submission {
             retries,
             scheduled_at,
             delay,
+            replace,
             trace,
             policy,
             after,
@@ -105,14 +109,16 @@ impl Submission {
             follows_retries: _,
         } = self;
         let trace = trace.or_else(|| Some(trace_context(caller.context.trace?, "")));
+        let submitted_by = caller.submitter_of(&spec.action).or(replace.and(caller.first_try()));
         let extra = NewJobExtra {
             delay,
             is_only_retry: false,
             trace,
-            submitted_by: caller.submitter_of(&spec.action),
+            submitted_by,
             submitter: None,
             is_restricted: false,
             returns_to: None,
+            replace,
         };
         let (retry_from, retry_chain, parent) = (None, None, caller.parent());
         NewJob {
@@ -130,6 +136,26 @@ impl Submission {
             extra: (extra != NewJobExtra::default()).then(|| Box::new(extra)),
         }
     }
+}
+
+/// Parses the fields `uniqueReplace` and `delayMax`.
+fn replace_of(request: &v0::SubmitJobRequest) -> Result<Option<Replace>, ApiError> {
+    let delay_max = parse::timeout("delayMax", &request.delay_max)?.map(|most| most.span());
+    let (field, problem) = if !request.unique_replace {
+        if delay_max.is_none() {
+            return Ok(None);
+        }
+        ("delayMax", "it needs uniqueReplace")
+    } else if request.unique_key.is_empty() {
+        ("uniqueReplace", "it needs a uniqueKey")
+    } else if !request.after.is_empty() {
+        ("uniqueReplace", "it cannot be combined with `after`")
+    } else if request.unique_until == "started" {
+        ("uniqueUntil", "remove it, because uniqueReplace already queues one more job during a run")
+    } else {
+        return Ok(Some(Replace { delay_max }));
+    };
+    Err(ApiError::invalid_value(field, problem))
 }
 
 /// Parses the fields `scheduledAt` and `delay`, which exclude each other.

@@ -91,7 +91,7 @@ const TEAM_OPERATIONS: &[Operation] = &[
 ];
 
 /// The operations that a token allows on the actions that it names: submitting jobs, and following its user's jobs by id.
-/// It can list only the steps of a run.
+/// It can list only the steps of a run, and `Api::decide` limits its approvals.
 const ACTION_OPERATIONS: &[Operation] = &[
     Operation::ListJobs,
     Operation::SubmitJob,
@@ -101,6 +101,8 @@ const ACTION_OPERATIONS: &[Operation] = &[
     Operation::GetJobLogs,
     Operation::ListJobAttempts,
     Operation::GetRun,
+    Operation::ApproveJob,
+    Operation::RejectJob,
     Operation::GetCaller,
 ];
 
@@ -115,7 +117,7 @@ impl View {
         let needed = operation.role();
         let mut grants = Grants::default();
         match auth {
-            Auth::Open | Auth::Check { .. } => return Self::ALL,
+            Auth::Open | Auth::Check { .. } | Auth::Trigger { .. } => return Self::ALL,
             Auth::User(token) if token.role >= Some(needed) => return Self::ALL,
             Auth::User(token) => {
                 if TEAM_OPERATIONS.contains(&operation) {

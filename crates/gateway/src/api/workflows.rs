@@ -3,17 +3,21 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use serde::de::IgnoredAny;
 use stint_consensus::List;
+use stint_core::limits::ITEM_LIST_BYTES_MAX;
 use stint_core::{
-    Command, Decision, Job, JobId, JobSpec, Refusal, Repairs, Resume, State, Status, StepRecord,
+    Command, Decision, Job, JobId, JobSpec, Refusal, Repairs, Resume, State, Status, Step,
+    StepRecord,
 };
 use stint_proto::v0;
 
 use super::jobs::{check_spec_size, expect_done};
 use super::patterns::Patterns;
 use super::selection::{self, CursorScope, format_cursor, parse_cursor};
-use super::{Api, ApiError, Caller, IdempotencyKey, JobView};
+use super::{Api, ApiError, Caller, IdempotencyKey, JobView, Resource};
 use crate::limits::{RUNS_PAGE_DEFAULT, RUNS_PAGE_MAX, STEPS_NAMED_MAX};
+use crate::operation::Operation;
 use crate::parse::quoted;
 
 mod periods;
@@ -154,16 +158,68 @@ impl Api {
         request: v0::DecideJobRequest,
         is_approved: bool,
     ) -> Result<JobView, ApiError> {
-        let id = self.latest_try(caller, id).await?.id;
-        let job = find_approval(&self.jobs_of_run(caller, id).await?, id, &request.step)?;
+        let result = result_of(request.result, is_approved)?;
+        let operation = if is_approved { Operation::ApproveJob } else { Operation::RejectJob };
+        let (id, jobs) = self.decidable(caller, operation, id).await?;
+        let job = find_approval(&jobs, id, &request.step, result.is_some())?;
+        if is_approved
+            && result.is_none()
+            && let Some(reader) =
+                self.replica.with_state(|state| Some(reader_of(state, job)?.name.clone()))
+        {
+            let problem =
+                format!("the step \"{reader}\" needs one; add --result on the command line");
+            return Err(ApiError::invalid_value("result", problem));
+        }
         let by = caller.user().unwrap_or_default().to_owned();
-        let decision = Box::new(Decision { is_approved, by, comment: request.comment });
+        let decision = Box::new(Decision { is_approved, by, comment: request.comment, result });
         match self.propose(caller, Command::Decide { job, decision }).await? {
             // The step has just been decided, or has timed out.
             Err(Refusal::NoSuchJob(_)) => return Err(Refusal::NotAwaitingApproval(job).into()),
             reply => expect_done(&reply?)?,
         }
         self.get_job(caller, job, false).await.map_err(ApiError::after_change)
+    }
+
+    /// Authorizes a decision. Returns the latest try of a job with its steps, without the approvals that are not the caller's.
+    ///
+    /// A token that names `WORKFLOW.STEP` decides that step in any run. One that names the workflow must not pass the gate
+    /// that a person keeps for its runs, so it decides only the approvals whose result a step reads.
+    async fn decidable(
+        &self,
+        caller: &Caller,
+        operation: Operation,
+        id: JobId,
+    ) -> Result<(JobId, Jobs), ApiError> {
+        let (view, refusal) =
+            (caller.view(), self.authorize(caller, operation, Resource::Job(id)).await.err());
+        if let Some(error) =
+            refusal.as_ref().filter(|it| it.is_retryable() || !view.names_actions())
+        {
+            return Err(error.clone());
+        }
+        let latest = self.latest_try(caller, id).await?;
+        let mut jobs = self.jobs_of_run(caller, latest.id).await?;
+        if self.replica.with_state(|state| view.has_team(state.team_of_action(&latest.spec.action)))
+        {
+            return Ok((latest.id, jobs));
+        }
+        self.replica.with_state(|state| {
+            jobs.retain(|_, job| {
+                job.approval().is_none()
+                    || view.has_action(state, &job.spec.action)
+                    || refusal.is_none() && is_read(job)
+            });
+        });
+        if jobs.values().any(|job| job.approval().is_some()) {
+            return Ok((latest.id, jobs));
+        }
+        Err(refusal.unwrap_or_else(|| {
+            ApiError::NotAuthorized(format!(
+                "user {}: to decide this approval, a token needs the role operator, or the action WORKFLOW.STEP",
+                caller.user().unwrap_or_default()
+            ))
+        }))
     }
 
     /// Returns a job and, if it is a run, the jobs of its steps.
@@ -228,18 +284,63 @@ fn check_resumable(run: &Job, from: Option<&str>, keyed: Option<JobId>) -> Resul
     Err(ApiError::Conflict(format!("run {} cannot be resumed: {problem}", run.id)))
 }
 
+/// Validates the `result` of a decision. It must be JSON, because a mistake in its quoting could not be taken back.
+fn result_of(text: String, is_approved: bool) -> Result<Option<String>, ApiError> {
+    if text.is_empty() {
+        return Ok(None);
+    }
+    let problem = if !is_approved {
+        "a rejection has none; use a comment".to_owned()
+    } else if text.len() > ITEM_LIST_BYTES_MAX {
+        return Err(ApiError::TooLarge { what: "the result", limit: ITEM_LIST_BYTES_MAX });
+    } else if let Err(error) = serde_json::from_str::<IgnoredAny>(&text) {
+        format!("it is not JSON: {error}")
+    } else {
+        return Ok(Some(text));
+    };
+    Err(ApiError::invalid_value("result", problem))
+}
+
 /// Returns the job that a decision on the job `id` applies to.
-fn find_approval(jobs: &Jobs, id: JobId, step: &str) -> Result<JobId, ApiError> {
+///
+/// A request that is early or has a result must be unambiguous: it names the step, or only one approval takes a result.
+/// Otherwise the repetition of an event would decide the run's next approval.
+fn find_approval(jobs: &Jobs, id: JobId, step: &str, has_result: bool) -> Result<JobId, ApiError> {
     let job = jobs.get(&id).ok_or_else(|| ApiError::NoSuchJob(id.to_string()))?;
     // A job that is not a run is its own only candidate.
     let root =
         if job.workflow_run().is_some() { Some(id) } else { job.step().map(|link| link.run) };
-    let waiting = jobs.values().filter(|job| job.awaits_approval());
-    let waiting: Vec<_> = waiting.map(|job| (step_path(jobs, job, root), job.id)).collect();
+    let approvals = || jobs.values().filter(|job| job.approval().is_some());
+    let is_named = !step.is_empty() || job.approval().is_some();
+    let (read, unread): (Vec<_>, Vec<_>) = approvals().partition(|job| is_read(job));
+    let waiting = if is_named || !has_result {
+        approvals().filter(|job| job.awaits_approval() || is_named && job.is_undecided()).collect()
+    } else if let ([only], _) | ([], [only]) = (read.as_slice(), unread.as_slice()) {
+        if only.is_undecided() {
+            vec![*only]
+        } else {
+            return Err(Refusal::NotAwaitingApproval(id).into());
+        }
+    } else if read.is_empty() && unread.is_empty() {
+        Vec::new()
+    } else {
+        let problem =
+            "several approvals could take this result; name one, with --step on the command line";
+        return Err(ApiError::invalid_value("step", problem));
+    };
+    let waiting: Vec<_> = waiting.iter().map(|job| (step_path(jobs, job, root), job.id)).collect();
     let mut matching = waiting.iter().filter(|(path, _)| step.is_empty() || path == step);
     match (matching.next(), matching.next()) {
         (Some((_, job)), None) => Ok(*job),
-        _ if waiting.is_empty() => Err(Refusal::NotAwaitingApproval(id).into()),
+        _ if waiting.is_empty() && approvals().any(|job| job.is_undecided()) => {
+            Err(ApiError::Conflict(format!(
+                "{} yet; to decide a step before it waits, name it, with --step on the command line",
+                Refusal::NotAwaitingApproval(id)
+            )))
+        }
+        _ if waiting.is_empty() || approvals().any(|job| step_path(jobs, job, root) == step) => {
+            Err(Refusal::NotAwaitingApproval(id).into())
+        }
         _ => {
             let mut paths: Vec<_> = waiting.iter().map(|(path, _)| path.as_str()).collect();
             paths.sort_unstable();
@@ -256,6 +357,20 @@ fn find_approval(jobs: &Jobs, id: JobId, step: &str) -> Result<JobId, ApiError> 
             Err(ApiError::field("step", expected, quoted(step)))
         }
     }
+}
+
+fn is_read(job: &Job) -> bool {
+    job.step().is_some_and(|link| link.context.is_read)
+}
+
+/// Returns a step that would fail if the approval `job` had no result.
+fn reader_of(state: &State, job: JobId) -> Option<&Step> {
+    let link = state.job(job)?.step()?;
+    state.job(link.run)?.workflow_run()?.workflow.steps().iter().find(|step| {
+        step.templates()
+            .flat_map(|(_, template)| template.required_results())
+            .any(|name| name == link.name)
+    })
 }
 
 /// Returns the name of a step as seen from the run `root`, such as `inner/review`.

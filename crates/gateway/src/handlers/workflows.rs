@@ -41,7 +41,7 @@ impl Call {
 
     async fn decide(&self, request: v0::DecideJobRequest, is_approved: bool) -> Result<v0::Job> {
         let id = parse::job_id(&request.id)?;
-        let (api, caller) = self.authorize(Resource::Job(id)).await?;
+        let (api, caller) = self.authorize(Resource::Any).await?;
         Ok(shape::job(&api.decide(caller, id, request, is_approved).await?))
     }
 }

@@ -31,6 +31,15 @@ pub(super) async fn read(headers: &HeaderMap, body: Body, limit: usize) -> Resul
     if !body.is_end_stream() {
         check_kind(headers)?;
     }
+    read_any(headers, body, limit).await
+}
+
+/// Like [`read`], for any content type.
+pub(super) async fn read_any(
+    headers: &HeaderMap,
+    body: Body,
+    limit: usize,
+) -> Result<Bytes, ApiError> {
     let declared = body.size_hint().lower();
     let readable = limit.saturating_add(limits::BODY_DRAINED_BYTES_MAX);
     let is_finished = |max: usize| u64::try_from(max).is_ok_and(|max| declared > max);

@@ -64,7 +64,7 @@ fn undecodable(text: &str) -> ApiError {
 }
 
 /// Decodes percent escapes, and `+` as a space.
-fn decode(text: &str) -> Option<Cow<'_, str>> {
+pub(super) fn decode(text: &str) -> Option<Cow<'_, str>> {
     if !text.bytes().any(|byte| matches!(byte, b'%' | b'+')) {
         return Some(Cow::Borrowed(text));
     }

@@ -20,3 +20,6 @@ pub(crate) const GAP_TICKS_MAX: usize = 7;
 /// The most parents, submitting jobs and retried jobs that are read to find the user behind a job. Follow-ups can form
 /// an endless chain.
 pub(crate) const ORIGINS_FOLLOWED_MAX: usize = 32;
+
+/// The largest difference between a webhook's signed time and the cluster's. The senders' own libraries allow as much.
+pub(crate) const WEBHOOK_AGE_MAX: std::time::Duration = std::time::Duration::from_mins(5);

@@ -25,13 +25,13 @@ use tower::Service as _;
 use tracing::{Instrument as _, Level, Span};
 
 use crate::admission::{Client, Clients, Connections, Quota};
-use crate::api::{Api, ApiError, Caller, PING_PATH, RequestContext};
+use crate::api::{Api, ApiError, Caller, HOOKS_PATH, PING_PATH, RequestContext};
 use crate::config::Config;
 use crate::config::public_url::PublicUrl;
 use crate::grpc::Deadline;
 use crate::http::page::{self, Visit};
-use crate::http::ping;
 use crate::http::probes::{self, ALIVE_PATH};
+use crate::http::{hooks, ping};
 use crate::identity::Credentials;
 use crate::identity::session::{self, Session};
 use crate::metrics::{Code, Route};
@@ -210,15 +210,11 @@ impl Frontend {
         Session { is_encrypted, prefix: &self.api.prefix }
     }
 
-    /// Rejects a request that calls an open cluster by a foreign name. Probes are harmless, and workers and check
-    /// URLs have secrets of their own, so they may use any name, such as a load balancer's.
+    /// Rejects a request that calls an open cluster by a foreign name. Probes are harmless, and workers, triggers
+    /// and check URLs have secrets of their own, so they may use any name, such as a load balancer's.
     fn check_names(&self, protocol: Protocol, request: &Request<Incoming>) -> Result<(), ApiError> {
         let path = request.uri().path();
-        let has_secret = match protocol {
-            Protocol::Http => path.starts_with(PING_PATH),
-            Protocol::Grpc => path.starts_with(workers::PATH),
-        };
-        if has_secret || protocol.is_probe(path) || !self.api.is_open() {
+        if has_own_secret(protocol, path) || protocol.is_probe(path) || !self.api.is_open() {
             return Ok(());
         }
         self.own_names.check(request, self.cors.allows(request.headers()))
@@ -273,8 +269,8 @@ impl Frontend {
 }
 
 impl Frontend {
-    /// Routes a request. Preflights, workers, check URLs and the web UI are handled directly. All other
-    /// requests are authenticated and passed to their protocol's router.
+    /// Routes a request. Preflights, workers, check URLs, triggers and the web UI are handled directly. All
+    /// other requests are authenticated and passed to their protocol's router.
     async fn pass(
         &self,
         protocol: Protocol,
@@ -286,11 +282,9 @@ impl Frontend {
             Protocol::Http => (self.cors.preflight(&request), Visit::from_request(&request)),
             Protocol::Grpc => (None, None),
         };
-        let is_worker =
-            protocol == Protocol::Grpc && request.uri().path().starts_with(workers::PATH);
+        let has_secret = has_own_secret(protocol, request.uri().path());
         let credentials = self.credentials(protocol, &request);
-        let is_ping = protocol == Protocol::Http && request.uri().path().starts_with(PING_PATH);
-        if is_worker || is_ping || preflight.is_some() || visit.is_some() || credentials.is_err() {
+        if has_secret || preflight.is_some() || visit.is_some() || credentials.is_err() {
             let anonymous = Client::new(None, context.remote.ip());
             let admitted = self.clients.admit(anonymous, Instant::now());
             if let Err(error) = admitted.and_then(|permit| in_flight.occupy(permit)) {
@@ -301,12 +295,15 @@ impl Frontend {
             return preflight;
         }
         // Box the rare paths, or their futures would enlarge that of every request.
-        if is_worker {
+        if has_secret && protocol == Protocol::Grpc {
             let response = Box::pin(self.workers.receive(in_flight.activity(), request)).await;
             return response.unwrap_or_else(|error| protocol.refusal(&error));
         }
-        if is_ping {
+        if has_secret && request.uri().path().starts_with(PING_PATH) {
             return Box::pin(ping::receive(&self.api, context, request)).await;
+        }
+        if has_secret {
+            return Box::pin(hooks::receive(&self.api, context, request)).await;
         }
         if let Some(visit) = visit {
             let session = self.session(&request);
@@ -402,6 +399,14 @@ impl Frontend {
             Some(caller) => caller,
             None => Box::pin(self.api.authenticate(context, credentials)).await?,
         }))
+    }
+}
+
+/// Checks whether a path belongs to workers, check URLs or triggers, which authenticate without a token.
+fn has_own_secret(protocol: Protocol, path: &str) -> bool {
+    match protocol {
+        Protocol::Http => path.starts_with(PING_PATH) || path.starts_with(HOOKS_PATH),
+        Protocol::Grpc => path.starts_with(workers::PATH),
     }
 }
 

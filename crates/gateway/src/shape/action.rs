@@ -19,6 +19,7 @@ pub(crate) fn action(view: ActionView) -> v0::Action {
         is_built_in,
         maintenance,
         step_of,
+        trigger: crate::parse::or_empty(offer.trigger.map(|it| it.scheme)),
         workers: workers.iter().map(ToString::to_string).collect(),
         on_worker_loss: on_worker_loss(offer.traits.on_worker_loss).to_owned(),
         disconnect_timeout: offer

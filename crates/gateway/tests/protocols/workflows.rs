@@ -64,7 +64,7 @@ async fn resumed_run_adopts_its_approved_step() {
     wait_for(&cluster, &run, "running").await;
     assert_eq!(states(&cluster, &run).await, "waiting blocked blocked");
     post(&cluster, &format!("/jobs/{run}/resume"), json!({}), 409).await;
-    post(&cluster, &format!("/jobs/{run}/approve"), json!({"step": "cleanup"}), 400).await;
+    post(&cluster, &format!("/jobs/{run}/approve"), json!({"step": "missing"}), 400).await;
     let first =
         post(&cluster, &format!("/jobs/{run}/approve"), json!({"comment": "ok"}), 200).await;
     assert_eq!((text(&first, "/step"), text(&first, "/runID")), ("first", run.as_str()));

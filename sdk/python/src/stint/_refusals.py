@@ -39,6 +39,10 @@ def check_submission(request: v0.SubmitJobRequest, *, is_large: bool) -> None:
         raise invalid(f'unique_until must be "finished" or "started", got {request.unique_until!r}')
     if request.unique_until and not request.unique_key:
         raise invalid("unique_until needs a unique_key")
+    if request.unique_replace and (not request.unique_key or request.unique_until or request.after):
+        raise invalid("unique_replace needs a unique_key, and cannot be combined with unique_until or after")
+    if request.delay_max and not request.unique_replace:
+        raise invalid("delay_max needs unique_replace")
 
 
 def check_batch(request: v0.SubmitJobsRequest, *, is_large: bool) -> None:

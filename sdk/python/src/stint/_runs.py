@@ -1,5 +1,6 @@
 """Client methods for runs of workflows. A run is a job, so `submit` starts it and `wait` waits for it."""
 
+import json
 from collections.abc import AsyncGenerator, Iterable, Mapping
 from contextlib import aclosing
 
@@ -44,9 +45,14 @@ class Runs(Calls):
         )
         return await self.call(rpc.Workflows.ResumeJob, request)
 
-    async def approve(self, id: str, step: str = "", *, comment: str = "") -> v0.Job:
-        """Approves an approval step, given its job or its run. `step` is needed if several steps are waiting."""
-        return await self.call(rpc.Workflows.ApproveJob, v0.DecideJobRequest(id=id, step=step, comment=comment))
+    async def approve(self, id: str, step: str = "", *, comment: str = "", result: object = None) -> v0.Job:
+        """Approves an approval step, given its job or its run. Later steps get `result`, which must be plain JSON.
+
+        `step` is needed if several steps are waiting, or if it is not waiting yet.
+        """
+        text = None if result is None else json.dumps(result, allow_nan=False)
+        request = v0.DecideJobRequest(id=id, step=step, comment=comment, result=text)
+        return await self.call(rpc.Workflows.ApproveJob, request)
 
     async def reject(self, id: str, step: str = "", *, comment: str = "") -> v0.Job:
         """Like `approve`, but lets the step fail."""

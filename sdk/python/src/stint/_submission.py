@@ -28,6 +28,10 @@ class Submission(TypedDict, total=False):
     when: Literal["success", "failure", "always"] | None
     unique_key: str
     unique_until: Literal["finished", "started"] | None
+    unique_replace: bool
+    """Debounces: replaces the waiting job that has `unique_key`, or queues one more if that has started."""
+    delay_max: values.Delay | None
+    """With `unique_replace`, the longest time from the first submission until the job is due."""
     idempotency_key: str
     trace: Mapping[str, str]
     """The W3C `traceparent` and `tracestate`. Defaults to those of OpenTelemetry's current span."""
@@ -36,7 +40,7 @@ class Submission(TypedDict, total=False):
 def submission(action: str, parameters: Mapping[str, str] | None, options: Submission) -> v0.SubmitJobRequest:
     if unknown := options.keys() - Submission.__optional_keys__:
         raise TypeError(f"unknown job option {min(unknown)!r}")
-    delay, until = options.get("delay"), options.get("unique_until")
+    delay, delay_max, until = options.get("delay"), options.get("delay_max"), options.get("unique_until")
     trace = options["trace"] if "trace" in options else trace_context()
     return v0.SubmitJobRequest(
         action=action,
@@ -57,6 +61,8 @@ def submission(action: str, parameters: Mapping[str, str] | None, options: Submi
         unique_key=options.get("unique_key"),
         # The default needs no feature level.
         unique_until=None if until == "finished" else until,
+        unique_replace=options.get("unique_replace"),
+        delay_max=None if delay_max is None else values.delay(delay_max),
         idempotency_key=options.get("idempotency_key"),
         traceparent=trace.get("traceparent"),
         tracestate=trace.get("tracestate"),

@@ -126,7 +126,7 @@ class Workflow(Submitter[..., Any]):
         after: Iterable[Step] = (),
         when: When | None = None,
     ) -> Step:
-        """Adds a step that waits for a person."""
+        """Adds a step that waits for a person or an event. Its value is the `result` of `approve`."""
         table = {"approval": {"message": message or None, "timeout": timeout}, **self._order(after, when)}
         return self._add(Step(f"result:{name}", name, table))
 

@@ -64,6 +64,7 @@ impl Generator<'_> {
             declarations: self.maybe(4, || self.declarations()).unwrap_or_default(),
             placement: self.placement(),
             workflow: None,
+            trigger: None,
             values: stint_core::ValueRules::default(),
         };
         // The naive model does not describe the limits on an offer.

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use stint_core::{
     After, Bulk, Command, DefaultedField, Job, JobId, JobSpec, NewJob, NewJobExtra, Parent,
-    Placement, Policy, Predecessor, Priority, Span, Start, Status, Timestamp, TraceContext,
-    UniqueUntil, limits,
+    Placement, Policy, Predecessor, Priority, Replace, Span, Start, Status, Timestamp,
+    TraceContext, UniqueUntil, limits,
 };
 
 use super::Generator;
@@ -67,6 +67,13 @@ impl Generator<'_> {
             new.policy.unique_until = UniqueUntil::Started;
         }
         new.extra = self.uses(Feature::SubmitOptions, 3).then(|| Box::new(self.new_job_extra()));
+        if self.state().level().supports(stint_core::Feature::Debouncing)
+            && self.uses(Feature::SubmitOptions, 3)
+        {
+            new.policy.unique_key = Some(self.unique_key());
+            new.extra.get_or_insert_default().replace =
+                Some(Replace { delay_max: self.maybe(2, || self.span()) });
+        }
         if self.uses(Feature::After, 4) {
             new.start = Some(Box::new(Start::After(self.after())));
         }
@@ -81,6 +88,7 @@ impl Generator<'_> {
         NewJobExtra {
             is_restricted: self.has_lasting_work() && self.uses(Feature::Maintenance, 3),
             returns_to: None,
+            replace: None,
             delay: self.maybe(3, || self.span()),
             is_only_retry: false,
             trace: self.maybe(2, trace).map(Arc::new),

@@ -125,7 +125,10 @@ impl Generator<'_> {
         let name = format!("s{}", earlier.len());
         let own_action = Step::own_action(&workflow_name(workflow), &name).into();
         let mut step = Step::new(&name, StepKind::Action, &self.process_action());
-        let sources = earlier.iter().filter(|step| !step.only_waits());
+        let reads_approvals = self.state().level().supports(stint_core::Feature::OutsideEvents);
+        let sources = earlier.iter().filter(|step| {
+            !step.only_waits() || reads_approvals && matches!(step.kind, StepKind::Approval { .. })
+        });
         let source = self.pick(sources).filter(|_| !self.one_in(3));
         let result = |step: &Step| format!("{{result:{}}}", step.name);
         if let (1..5, Some(nested)) = (kind, &nested)
@@ -235,10 +238,17 @@ impl Generator<'_> {
 
     pub(super) fn decide(&mut self) {
         self.end_waits();
-        let waiting = self.pick(self.state().jobs().filter(|job| job.awaits_approval()));
+        let is_new = self.state().level().supports(stint_core::Feature::OutsideEvents);
+        let may_be_early = is_new && self.one_in(3);
+        let open = self
+            .state()
+            .jobs()
+            .filter(|job| job.awaits_approval() || may_be_early && job.is_undecided());
+        let waiting = self.pick(open);
         let job = waiting.map_or_else(|| self.some_jobs(1)[0], |job| job.id);
         let comment = self.text(limits::APPROVAL_TEXT_BYTES_MAX);
-        let decision = Decision { is_approved: !self.one_in(3), by: self.user(), comment };
+        let result = (is_new && self.one_in(2)).then(|| self.text(limits::RESULT_BYTES_MAX));
+        let decision = Decision { is_approved: !self.one_in(3), by: self.user(), comment, result };
         self.propose(Command::Decide { job, decision: Box::new(decision) });
     }
 }

@@ -349,6 +349,12 @@ fn watch_policies(outcome: &Outcome, after: &State) -> Checked {
             ensure(is_new, || format!("{} is not the only one with {key}", job.id))?;
         }
     }
+    let mut newest = BTreeSet::new();
+    for job in after.jobs().filter(|job| job.debounce().is_some_and(|it| it.replaced_by.is_none()))
+    {
+        let is_only = newest.insert((&job.spec.action, &job.policy.unique_key));
+        ensure(is_only, || format!("{} is not the only one with the last value", job.id))?;
+    }
     for event in &outcome.events {
         let Event::Claimed(job) = event else { continue };
         let is_of_use = job.policy.expires_at.is_none_or(|at| at > after.now());

@@ -58,17 +58,26 @@ pub(super) async fn resume(caller: &Caller, args: Resume) -> anyhow::Result<Exit
     super::report_new_job(caller, &job, args.follow, args.wait, Duration::ZERO).await
 }
 
-pub(super) async fn decide(caller: &Caller, args: Decide, is_approved: bool) -> anyhow::Result<()> {
+pub(super) async fn decide(
+    caller: &Caller,
+    args: Decide,
+    is_approved: bool,
+    result: Option<String>,
+) -> anyhow::Result<()> {
     let id = ids::job(caller, &args.id).await?;
     let (step, comment) = (args.step.unwrap_or_default(), args.comment.unwrap_or_default());
     let (verb, job) = if is_approved {
-        ("approved", caller.client.approve_job(&id, &step, &comment).await?)
+        let request =
+            v0::DecideJobRequest { id, step, comment, result: result.unwrap_or_default() };
+        ("approved", caller.client.approve_job_with(request).await?)
     } else {
         ("rejected", caller.client.reject_job(&id, &step, &comment).await?)
     };
     match caller.printer.0 {
         Output::Table => {
-            print::note(&plain(&format!("{verb} step {} of run {}", job.step, job.run_id)));
+            let early =
+                if job.finished_at.is_none() { ", from when the run reaches it" } else { "" };
+            print::note(&plain(&format!("{verb} step {} of run {}{early}", job.step, job.run_id)));
         }
         Output::Json => print::json(&job)?,
     }

@@ -27,6 +27,7 @@ pub(crate) fn action(action: &v0::Action) -> String {
         ("tags", Field::text(&action.tags.join(", "))),
         ("set", Field::text(&action.set)),
         ("team", Field::text(&action.team)),
+        ("trigger", Field::text(&action.trigger)),
         ("maintenance", Field::Text(held(action.maintenance.as_ref()))),
         ("workers", Field::Text(or_dash(&action.workers.join(",")))),
         ("total workers", Field::text_if(has_more_workers, &action.worker_count.to_string())),

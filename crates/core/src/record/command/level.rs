@@ -2,7 +2,7 @@
 
 use crate::record::{
     ActionOffer, BackfillChange, Bulk, Command, DeclaredChange, ExitCause, Feature, KeyPart,
-    MembersChange, NewJob, Rule, ValueRules,
+    MembersChange, NewJob, Rule, ValueRules, Workflow,
 };
 
 impl Command {
@@ -11,6 +11,14 @@ impl Command {
     pub fn newer_feature(&self) -> Option<Feature> {
         if matches!(self, Self::Update { .. }) || self.new_jobs().iter().any(needs_lasting_work) {
             return Some(Feature::LastingWork);
+        }
+        if self.new_jobs().iter().any(|job| job.replace().is_some()) {
+            return Some(Feature::Debouncing);
+        }
+        if matches!(self, Self::Decide { decision, .. } if decision.result.is_some())
+            || self.has_offer(needs_outside_events)
+        {
+            return Some(Feature::OutsideEvents);
         }
         if let Self::ReportWaits(_) = self {
             return Some(Feature::StoredWaits);
@@ -81,4 +89,12 @@ fn needs_key_turns(change: &DeclaredChange) -> bool {
 
 fn needs_lasting_work(job: &NewJob) -> bool {
     job.extra.as_ref().is_some_and(|extra| extra.is_restricted || extra.returns_to.is_some())
+}
+
+fn needs_outside_events(offer: &ActionOffer) -> bool {
+    let reads_approval = |graph: &Workflow| {
+        let mut steps = graph.steps().iter().enumerate();
+        steps.any(|(index, step)| step.only_waits() && graph.is_result_read(index))
+    };
+    offer.trigger.is_some() || offer.workflow.as_deref().is_some_and(reads_approval)
 }

@@ -127,6 +127,7 @@ phrases! {
     78 expired_after_loss() "the job lost its worker, and expired before it started again"
     79 late_snoozing(after: Span) "snoozed, and still waiting {after} after it was due"
     80 late_after_loss(within: Span) "not started again within {within} of losing its worker"
+    116 replaced(by: JobId) "job {by} has a newer value for its unique key"
 }
 
 impl From<Phrase> for Value {

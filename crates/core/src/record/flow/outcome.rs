@@ -65,6 +65,8 @@ named_enum! {
         MarkedDone = "marked_done",
         /// The action that a `wait_for` step names did not succeed in time.
         WaitTimeout = "wait_timeout",
+        /// A later submission of its unique key has created a job in its place.
+        Replaced = "replaced",
     }
 }
 
@@ -165,7 +167,7 @@ impl StepState {
 impl EndKind {
     /// Checks whether the job was skipped, and nothing failed to cause that.
     pub const fn is_harmless(self) -> bool {
-        matches!(self, Self::UpstreamSkipped | Self::NothingFailed | Self::Skipped)
+        matches!(self, Self::UpstreamSkipped | Self::NothingFailed | Self::Skipped | Self::Replaced)
     }
 
     /// Checks whether the job was skipped, for whatever reason.

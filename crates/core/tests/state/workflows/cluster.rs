@@ -362,7 +362,12 @@ impl Cluster {
     }
 
     pub(crate) fn decide(&mut self, job: JobId, is_approved: bool) -> Result<Reply, Refusal> {
-        let decision = Decision { is_approved, by: "ann".to_owned(), comment: "seen".to_owned() };
+        let decision = Decision {
+            is_approved,
+            by: "ann".to_owned(),
+            comment: "seen".to_owned(),
+            result: None,
+        };
         self.apply(Command::Decide { job, decision: Box::new(decision) })
     }
 }

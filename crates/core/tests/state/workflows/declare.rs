@@ -8,8 +8,8 @@ use stint_core::{
 };
 
 use super::cluster::{
-    Cluster, FLOW, WORK, approval, calling, fan_out, max_running, put, put_workflow, reading,
-    remove, step, when,
+    Cluster, FLOW, WORK, calling, fan_out, max_running, put, put_workflow, reading, remove, step,
+    when,
 };
 
 fn independent(count: usize) -> Vec<Step> {
@@ -39,7 +39,6 @@ fn an_invalid_graph_is_refused_with_the_reason() {
         (vec![when(When::Failure, "a", &[])], "needs a step in `after`"),
         (vec![reading("a", "{item}")], "only in the parameters of a `for_each` step"),
         (vec![each(), reading("a", "{result:each.0}")], "must be the whole value"),
-        (vec![approval("ok", &[], 1), reading("a", "{result:ok}")], "has no result"),
         (vec![Step { skip_exit_codes: [0].into(), ..step("a", &[]) }], "0 is not from 1 to 255"),
         (vec![fan_out("each", "[]", limits::ITEMS_AT_ONCE_MAX + 1)], "can run at once"),
     ] {

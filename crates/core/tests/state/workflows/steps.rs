@@ -4,8 +4,8 @@ use std::num::NonZeroU32;
 
 use stint_core::{
     ActionLimits, ActionOffer, ActionTraits, Alerts, Command, DeclaredChange, KeyPart, Limit,
-    NewJob, Occasion, OnWorkerLoss, PerKey, Rate, Refusal, Reply, Rule, Span, Status, Step,
-    Subject, TimeReset, Timestamp, WaitReason, When,
+    NewJob, Occasion, OnWorkerLoss, PerKey, Rate, Reply, Rule, Span, Status, Step, Subject,
+    TimeReset, Timestamp, WaitReason, When,
 };
 
 use super::cluster::{
@@ -221,7 +221,6 @@ fn an_approval_waits_for_a_person() {
     cluster.notify_failures_of(&[FLOW]);
     let run = cluster.start(FLOW);
     let id = cluster.step(run, "ok").id;
-    assert_eq!(cluster.decide(id, true), Err(Refusal::NotAwaitingApproval(id)));
     cluster.run(run, "a", 0, "");
     let until = Some(Timestamp::from_ms(cluster.now_ms + 60_000));
     assert_eq!(cluster.state.why_waiting(&cluster.job(id)), Some(WaitReason::Approval { until }));

@@ -14,7 +14,7 @@ use crate::file::tables::{for_each, split_off};
 use crate::limits::{APPLICATION_RUNNING_DEFAULT, INHERITED_BYTES_MAX};
 use crate::memory::memory_to_keep;
 
-const WITHOUT_DEFAULT: [&str; 4] = ["application", "renamed_from", "schedules", "steps"];
+const WITHOUT_DEFAULT: [&str; 5] = ["application", "renamed_from", "schedules", "steps", "trigger"];
 
 const RUNNING_DEFAULT: Option<NonZeroU32> = NonZeroU32::new(APPLICATION_RUNNING_DEFAULT);
 

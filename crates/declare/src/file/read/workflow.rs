@@ -20,13 +20,15 @@ use crate::unknown_key::closest;
 use crate::{Action, Schedule};
 
 /// The keys of an action's definition that apply to a whole run.
-const WORKFLOW_KEYS: &[&str] = &["description", "tags", "parameters", "only_declared", "deadline"];
+const WORKFLOW_KEYS: &[&str] =
+    &["description", "tags", "parameters", "only_declared", "deadline", "trigger"];
 
 /// The keys that give a step its own command.
 const COMMAND_KEYS: [&str; 3] = ["shell", "command", "container"];
 
 /// The keys of an action that a step's own command cannot have.
-const NOT_FOR_STEPS: [(&str, &str); 5] = [
+const NOT_FOR_STEPS: [(&str, &str); 6] = [
+    ("trigger", "a step cannot have a trigger; set it on the workflow"),
     ("renamed_from", "a step cannot be renamed; set this on the workflow to rename that"),
     ("tags", "a step has the tags of its workflow; set them there"),
     ("schedules", "a step cannot have a schedule; schedule its workflow"),

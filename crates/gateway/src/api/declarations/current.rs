@@ -269,7 +269,8 @@ impl CurrentDeclarations {
             let name = &declared.name;
             if let Some(action) = wanted.actions.get(name) {
                 // An identical definition does not need to be parsed again.
-                let is_same = action.definition() == declared.definition;
+                let is_same =
+                    action.definition() == declared.definition && declared.offer.trigger.is_none();
                 let action = if is_same { action.clone() } else { read(declared)? };
                 file.actions.insert(name.clone(), action);
             } else if prune.covers(Some(self.table_of(name))) && declared.set == wanted.set
@@ -376,6 +377,7 @@ pub(super) fn read(declared: &DeclaredAction) -> Result<Action, ApiError> {
         return Ok(workflow);
     }
     Action::parse(&declared.name, &declared.definition)
+        .map(|action| Action { trigger: declared.offer.trigger.clone(), ..action })
         .map_err(|problems| unreadable("action", &declared.name, &problems))
 }
 

@@ -275,7 +275,7 @@ fn change(
             None => DeclaredChange::RemoveAction { name: name.clone() },
             Some(action) => DeclaredChange::PutAction {
                 name: name.clone(),
-                definition: action.definition(),
+                definition: action.stored_definition(),
                 offer: Box::new(action.offer()),
             },
         },
