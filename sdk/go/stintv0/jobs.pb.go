@@ -1427,7 +1427,7 @@ type ListJobsRequest struct {
 	// Only jobs created by the cron with this id. Empty or `any` matches all.
 	Cron string `protobuf:"bytes,45,opt,name=cron,proto3" json:"cron,omitempty"`
 	// Only jobs with these parameters. `a=1` or `a=1 b=2` matches whole names and values, `a.b=1` the field `b` of a
-	// parameter in JSON, and any other text a part of them. Case counts only in a field.
+	// parameter in JSON, and any other text a part of them. Case counts only in such a value or field.
 	Text string `protobuf:"bytes,46,opt,name=text,proto3" json:"text,omitempty"`
 	// Only jobs of this priority.
 	Priority *uint32 `protobuf:"varint,47,opt,name=priority,proto3,oneof" json:"priority,omitempty"`

@@ -164,19 +164,20 @@ fn within(
 
 fn has_text(job: &Job, text: &str) -> bool {
     let Some(parameters) = job.worded_parameters() else { return false };
-    let shown: Vec<String> =
-        parameters.iter().map(|(name, value)| format!("{name}={value}").to_lowercase()).collect();
     let is_name = |name: &str| {
         !name.is_empty() && name.chars().all(|it| it.is_alphanumeric() || "_-.".contains(it))
     };
-    let has_field = |(path, value): (&str, &str)| {
-        json_field(path, |name| parameters.get(name)).is_some_and(|found| found == value)
+    // A value may name a tenant whose jobs are deleted, so its case counts.
+    let has_value = |(path, value): (&str, &str)| {
+        parameters.iter().any(|(name, own)| own == value && name.eq_ignore_ascii_case(path))
+            || json_field(path, |name| parameters.get(name)).is_some_and(|found| found == value)
     };
-    let has = |pair: &str| {
-        shown.contains(&pair.to_lowercase()) || pair.split_once('=').is_some_and(has_field)
+    let has = |pair: &str| pair.split_once('=').is_some_and(has_value);
+    let has_part = || {
+        let shown: Vec<_> =
+            parameters.iter().map(|(name, value)| format!("{name}={value}")).collect();
+        shown.join(" ").to_lowercase().contains(&text.to_lowercase())
     };
     let is_pair = text.split_once('=').is_some_and(|(name, _)| is_name(name));
-    has(text)
-        || text.contains('=') && text.split_whitespace().all(has)
-        || !is_pair && shown.join(" ").contains(&text.to_lowercase())
+    has(text) || text.contains('=') && text.split_whitespace().all(has) || !is_pair && has_part()
 }

@@ -254,6 +254,20 @@ fn a_search_matches_a_whole_field_in_json() {
 }
 
 #[test]
+fn case_counts_only_in_a_whole_value() {
+    let dir = TempDir::new().expect("a directory");
+    let store = open_indexed(&dir);
+    let mut job = finished_job();
+    job.spec.parameters = Some([("tenant".to_owned(), "aB3x".to_owned())].into());
+    store.state.put_records(&[record(&job)]).expect("a write");
+    for (text, count) in [("tenant=aB3x", 1), ("Tenant=aB3x", 1), ("tenant=Ab3X", 0), ("Ab3", 1)] {
+        let filter = Filter { text: Some(text.to_owned()), ..Filter::default() };
+        let (page, _) = read_history(&store.state, &List { filter, limit: 10, ..List::default() });
+        assert_eq!(page.len(), count, "{text}");
+    }
+}
+
+#[test]
 fn a_successful_job_has_no_facet() {
     assert_eq!(facets_of_job(&encode_job(&finished_job())), (2, Vec::new()));
 }

@@ -1026,7 +1026,7 @@ export type ListJobsRequest = Message<"stint.v0.ListJobsRequest"> & {
 
   /**
    * Only jobs with these parameters. `a=1` or `a=1 b=2` matches whole names and values, `a.b=1` the field `b` of a
-   * parameter in JSON, and any other text a part of them. Case counts only in a field.
+   * parameter in JSON, and any other text a part of them. Case counts only in such a value or field.
    *
    * @generated from field: string text = 46;
    */
