@@ -221,7 +221,7 @@ def a_confirmation_binds_the_jobs_that_it_counted(cluster, browser):
         browser.click("button", "All matching jobs")
         browser.click("dialog button.danger", "Cancel 3 jobs")
         browser.until_text("3 jobs canceled", "dialog")
-        page.go("/jobs?text=TO%3Dcounted&status=cancel")
+        page.go("/jobs?text=TO%3DCounted&status=cancel")
         browser.click("button", "All matching jobs")
         browser.click("dialog [value=delete]")
         browser.until_text("Delete 3 jobs", "dialog")
