@@ -20,7 +20,7 @@ def main() -> None:
         os.write(0, description().encode())
         return
     known = (work, flaky, doomed, querying, snoozing, long, held, released, parent, waiting, tick, step, alarm, visit)
-    behaviors = {it.__name__: it for it in (*known, echo)}
+    behaviors = {it.__name__: it for it in (*known, echo, event)}
     if "STINT_CONCURRENCY" in os.environ:
         serve_shared(behaviors[sys.argv[1]])
         return
@@ -65,6 +65,10 @@ def say(job: Variables, line: str) -> None:
 
 def work(job: Variables) -> int:
     return finish(job, job["STINT_PARAM_PIECE"])
+
+
+def event(job: Variables) -> int:
+    return finish(job, job["STINT_PARAM_PAYLOAD"])
 
 
 def flaky(job: Variables) -> int:

@@ -26,6 +26,7 @@ from rollout import roll_out, upgrade_in_place
 from takeover import lose_site
 from teams import add_team
 from values import archive_documents, outlive_a_version
+from webhooks import receive_webhook
 
 Operation = Callable[[Company], None]
 # The syncs of one replica for one log entry: the log, history, output and its index, and as many in the background.
@@ -149,6 +150,7 @@ OPERATIONS: list[Operation] = [
     shorten_retention,
     delete_in_bulk,
     flood_audit_log,
+    receive_webhook,
 ]
 
 
