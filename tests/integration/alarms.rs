@@ -121,7 +121,8 @@ fn alarms_survive_cron_deletion_and_failover() {
     run_ok(&cluster, "cron run backup --name nightly");
     let limit_detail = json!({"kind": "limit", "limit": "database", "maxRunning": 1});
     assert_eq!(second_job_wait_detail(&cluster, "long", "running", "behind"), limit_detail);
-    let key_detail = json!({"kind": "concurrency_key", "key": "acme", "maxRunning": 1});
+    let key_detail =
+        json!({"kind": "concurrency_key", "action": "sync", "key": "acme", "maxRunning": 1});
     assert_eq!(second_job_wait_detail(&cluster, "sync", "running", "sync"), key_detail);
     let rate = second_job_wait_detail(&cluster, "seldom", "done", "seldom");
     assert!(rate["kind"] == "rate" && rate["action"] == "seldom", "{rate}");
