@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use crate::record::bounds::{at_most, count, truncated};
 use crate::record::{
-    Answer, Ciphertext, Event, Events, Quota, Refusal, Reply, RuleKey, SecretId, SecretKey,
-    SecretRefusal, SecretsChange, SharedSecretLines, StoredSecret, limits,
+    Answer, Ciphertext, Event, Events, Feature, Quota, Refusal, Reply, RuleKey, SecretId,
+    SecretKey, SecretRefusal, SecretsChange, SharedSecretLines, StoredSecret, limits,
 };
 use crate::state::State;
 
@@ -73,8 +73,11 @@ fn put(
     let (number, bytes) = usage(state.secrets(), &new);
     at_most("secrets of all teams", number, limits::SECRETS_MAX)?;
     at_most("bytes of secrets of all teams", bytes, limits::SECRETS_BYTES_MAX)?;
-    state.secrets.by_id.insert(new.id.clone(), Arc::new(new));
-    events.push(Event::SecretsChanged);
+    let previous = state.secrets.by_id.insert(new.id.clone(), Arc::new(new));
+    // A shared process outlives its jobs, so its worker also has to learn of a new value.
+    if previous.is_none_or(|it| it.is_lost()) || state.level.supports(Feature::SharedProcesses) {
+        events.push(Event::SecretsChanged);
+    }
     Ok(())
 }
 
