@@ -77,6 +77,12 @@ impl Generator<'_> {
             offer.traits.concurrency = self.positive(3, limits::CONCURRENCY_MAX).get();
             offer.traits.process_key = self.one_of(&[0, 1]);
         }
+        // The log only stores a trigger, so any part of the actions will do.
+        if self.state().level().supports(stint_core::Feature::OutsideEvents) && definition == "c" {
+            let (scheme, secrets) =
+                (stint_core::SignatureScheme::Stripe, vec!["sender".to_owned()]);
+            offer.trigger = Some(Box::new(stint_core::Trigger { scheme, secrets }));
+        }
         DeclaredChange::PutAction { name, definition, offer }
     }
 
