@@ -63,8 +63,7 @@ fn a_token_for_an_action_has_no_other_operation() {
     let caller = User::of_team(&cluster, "amber", "admin");
     caller.apply(&jobs_file("amber"), &[]).assert_code(0);
     let hook = User::with_options(&cluster, "ci", &["--action", "amber-task"]);
-    let allowed =
-        "GetCaller GetJob GetJobLogs GetRun ListJobAttempts SubmitJob SubmitJobs WaitJobs";
+    let allowed = "ApproveJob GetCaller GetJob GetJobLogs GetRun ListJobAttempts RejectJob SubmitJob SubmitJobs WaitJobs";
     let id = hook.submit("amber-task");
     for operation in Document::fetch(&cluster.replicas[0].address).operations {
         let body = operation.fields.as_ref().map(|_| json!({"action": "amber-task"}));
