@@ -45,8 +45,10 @@ pub(crate) fn update_once(
     if replaces.is_some_and(|read| read != job.parameters_fingerprint()) {
         return Err(Refusal::AlreadyHandled(id));
     }
+    // Bringing a delayed job forward says nothing about the service that has asked its key to wait.
+    let is_delayed = !job.has_begun() && job.claimable_at() > state.now;
     let reply = update(state, events, id, parameters, at)?;
-    if at.is_some_and(|at| at <= state.now) {
+    if !is_delayed && at.is_some_and(|at| at <= state.now) {
         state.hold_keys(id, None);
     }
     if let Some(key) = key {

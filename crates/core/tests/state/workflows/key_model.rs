@@ -285,7 +285,7 @@ impl Play {
                     key,
                     defaulted,
                 });
-                if delay == Some(Span::ZERO) {
+                if delay == Some(Span::ZERO) && (job.has_begun || job.due.0 <= self.model.now) {
                     self.observe();
                     let moved = self.model.jobs.iter().find(|it| it.id == job.id).expect("a job");
                     self.model.held_until.retain(|key, _| !moved.keys.contains(key));

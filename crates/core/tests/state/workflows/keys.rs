@@ -180,6 +180,29 @@ fn a_hold_lasts_until_the_key_itself_is_edited() {
 }
 
 #[test]
+fn bringing_a_delayed_job_forward_ends_no_hold() {
+    let mut cluster = Cluster::new();
+    cluster.declare(vec![own(WORK, by_tenant(1))]);
+    let [first, second] = ["a"; 2].map(|it| cluster.start_for(WORK, it));
+    cluster.claim();
+    cluster.end(first, ExitCause::HoldKey(Span::from_ms(60_000)), 1, "");
+    for (delay_ms, claimed) in [(1_000, None), (0, None), (0, Some(second))] {
+        let (parameters, at, replaces, key, defaulted) = Default::default();
+        let delay = Some(Span::from_ms(delay_ms));
+        cluster.ok(Command::Update {
+            job: second,
+            parameters,
+            at,
+            delay,
+            replaces,
+            key,
+            defaulted,
+        });
+        assert_eq!(cluster.claimed_ids(), Vec::from_iter(claimed));
+    }
+}
+
+#[test]
 fn a_step_without_a_key_holds_that_of_its_run() {
     let mut cluster = Cluster::with(vec![step("only", &[])]);
     cluster.declare(vec![own(FLOW, by_tenant(1))]);
