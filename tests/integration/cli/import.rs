@@ -107,7 +107,7 @@ fn a_piped_crontab_replaces_or_doubles_nothing_silently() {
     apply(&longer.replace("/no/more", "/no/edited"), &[]).assert_code(0);
     let named = import(&billing, &["--name", "billing"]);
     let doubled = apply(&named, &[]).assert_code(1);
-    assert!(doubled.err.contains("same times as db1-tidy"), "{doubled:?}");
+    assert!(doubled.err.contains("same command as db1-tidy"), "{doubled:?}");
     assert!(!doubled.err.contains("db1-backup"), "{doubled:?}");
     apply(&named, &["--keep"]).assert_code(0);
     apply(&named, &[]).assert_code(0);
@@ -123,7 +123,8 @@ fn files_of_one_name_do_not_replace_each_other() {
     let cluster = Cluster::start(&Options::one_replica());
     let dir = tempfile::tempdir().expect("I/O error");
     let apply = |name: &str, text: &str, flags: &[&str]| {
-        let import = ["import", "crontab", &write(dir.path(), name, text), "--host", "db1"];
+        let import =
+            ["import", "crontab", &write(dir.path(), name, text), "--host=db1", "--user=kim"];
         let file = write(dir.path(), "jobs.toml", &stint(&import).assert_code(0).out);
         cluster.stint(&[&["apply", file.as_str()], flags].concat())
     };
@@ -136,4 +137,22 @@ fn files_of_one_name_do_not_replace_each_other() {
     assert!(refused.err.contains("--name"), "{refused:?}");
     assert!(cluster.stint_ok(&["export"]).out.contains("/no/shop/backup"));
     apply("billing/jobs.cron", other, &["--prune"]).assert_code(0);
+}
+
+#[cfg(all_tests)]
+#[test]
+fn an_edited_crontab_is_not_doubled_under_another_name() {
+    use crate::support::program::stint_with_stdin;
+
+    let cluster = Cluster::start(&Options::one_replica());
+    let apply = |crontab: &str, flags: &[&str]| {
+        let import = [&["import", "crontab", "--host=db1", "--user=kim"], flags].concat();
+        let file = stint_with_stdin(&import, crontab).assert_code(0).out;
+        stint_with_stdin(&["--address", &cluster.addresses(), "apply", "-"], &file)
+    };
+    apply("0 1 1 1 * /no/backup\n", &["--name=shop"]).assert_code(0);
+
+    let refused = apply("5 1 1 1 * /no/backup\n", &[]).assert_code(1);
+
+    assert!(refused.err.contains("same command as db1-shop-backup"), "{refused:?}");
 }

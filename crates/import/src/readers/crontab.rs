@@ -53,11 +53,6 @@ pub(crate) fn read(sources: &[InputFile], options: &Options) -> Result<Plan, Vec
 
 /// Tags the actions with their input, so that `stint apply` does not let another input replace them silently.
 fn record_input(plan: &mut Plan, source: &InputFile, options: &Options) {
-    // A user has one crontab on each host.
-    let has_owner = matches!(options.form, Some(Form::User(Some(_))));
-    if options.host.is_some() && has_owner {
-        return;
-    }
     if options.input_name.is_some() {
         // A source has a name if the input is its directory.
         if let Some(path) = &source.path {
@@ -65,6 +60,10 @@ fn record_input(plan: &mut Plan, source: &InputFile, options: &Options) {
             tag(plan, ORIGIN_TAG_PREFIX, input.unwrap_or(path));
         }
         return;
+    }
+    // A user has one crontab on each host.
+    if let (Some(_), Some(Form::User(Some(owner)))) = (&options.host, &options.form) {
+        return tag(plan, ORIGIN_TAG_PREFIX, owner);
     }
     let lines = source.text.lines().filter(|line| !line.trim_start().starts_with('#'));
     let words: Vec<_> = lines.flat_map(str::split_whitespace).collect();

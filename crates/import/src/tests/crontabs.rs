@@ -144,7 +144,7 @@ fn an_anacrontab_makes_up_for_missed_runs() {
 }
 
 #[test]
-fn an_input_without_an_owner_is_tagged() {
+fn an_input_is_tagged_with_its_origin() {
     let text = |text: &str| Some(text.to_owned());
     let on_db1 = Options { host: text("db1"), ..Options::default() };
     let named = Options { name: text("shop"), ..on_db1.clone() };
@@ -158,7 +158,7 @@ fn an_input_without_an_owner_is_tagged() {
             Options { host: text("db1"), ..of_user("kim") },
             "db1-crontab-kim",
             "db1-kim-backup",
-            0,
+            1,
         ),
         (cron, named.clone(), "db1-crontab-named-shop", "db1-shop-backup", 1),
         (cron, file.clone(), "db1-crontab-shop", "db1-backup", 0),

@@ -6,7 +6,8 @@
 
 use std::collections::BTreeSet;
 
-use stint_declare::{Action, File, INPUT_TAG_PREFIX, ORIGIN_TAG_PREFIX, Schedule, differences};
+use stint_core::DeclaredAction;
+use stint_declare::{Action, File, INPUT_TAG_PREFIX, ORIGIN_TAG_PREFIX, differences};
 
 use super::current::{CurrentDeclarations, read};
 use super::ownership::Request;
@@ -30,20 +31,19 @@ pub(super) fn check(
     let mut problems = Vec::new();
     for name in replaced(previous, wanted, &request.prune) {
         let what = format!(
-            "action {name} would replace one that was imported from another file or pipe. {ADVICE}. If it is a new \
+            "action {name} would replace one that may come from another file or pipe. {ADVICE}. If it is a new \
              version, apply it with --prune (prune in the API)"
         );
         problems.push((vec!["actions", name], what));
     }
-    let is_decided = request.prune == Prune::Nothing || request.rollback_of.is_some();
-    for new in wanted.schedules.iter().filter(|_| !is_decided) {
-        if let Some((twin, set)) = twin_of(current, wanted, new) {
+    if request.prune != Prune::Nothing && request.rollback_of.is_none() {
+        for (name, twin) in twins(current, wanted) {
             let what = format!(
-                "action {} would run the same command at the same times as {twin} in the set \"{set}\". Remove that \
-                 one first, or apply with --keep (keep in the API) to run both",
-                new.action
+                "action {name} would run the same command as {} in the set \"{}\". Remove that one first, or apply \
+                 with --keep (keep in the API) to run both",
+                twin.name, twin.set
             );
-            problems.push((vec!["actions", new.action.as_str()], what));
+            problems.push((vec!["actions", name], what));
         }
     }
     if problems.is_empty() {
@@ -58,7 +58,7 @@ fn replaced<'a>(previous: &File, wanted: &'a File, prune: &Prune) -> Vec<&'a str
     let (mut retagged, mut of_others) = (None::<File>, Vec::new());
     for (name, action) in &wanted.actions {
         if let Some(stored) = previous.actions.get(name)
-            && are_different_inputs(input_of(stored), input_of(action))
+            && input_of(stored) != input_of(action)
             && !prune.covers(Some(name.as_str()))
         {
             let action = Action { tags: stored.tags.clone(), ..action.clone() };
@@ -73,43 +73,34 @@ fn replaced<'a>(previous: &File, wanted: &'a File, prune: &Prune) -> Vec<&'a str
     of_others
 }
 
-/// Compares two tags. An action without one may come from any file, but not from a pipe.
-fn are_different_inputs(one: Option<&String>, other: Option<&String>) -> bool {
-    match (one, other) {
-        (Some(tag), None) | (None, Some(tag)) => tag.starts_with(INPUT_TAG_PREFIX),
-        _ => one != other,
-    }
+/// Returns each newly imported action whose command a schedule of another set already runs, with that action.
+fn twins<'a>(
+    current: &'a CurrentDeclarations,
+    wanted: &'a File,
+) -> Vec<(&'a str, &'a DeclaredAction)> {
+    let imported = wanted.actions.iter().filter(|(_, action)| input_of(action).is_some());
+    let new: Vec<_> = imported.filter(|(name, _)| current.action(name).is_none()).collect();
+    let running = current.crons.iter().filter(|cron| !cron.is_paused());
+    let scheduled: BTreeSet<_> = running.map(|cron| &cron.spec.action).collect();
+    let others = scheduled.into_iter().filter_map(|name| current.action(name)).filter(|other| {
+        other.set != wanted.set
+            && new.iter().any(|(_, action)| action.placement == other.offer.placement)
+            && current.team_of_set(&other.set) == wanted.team.as_ref()
+    });
+    let others: Vec<_> = others.filter_map(|other| Some((other, read(other).ok()?))).collect();
+    let twins = new.into_iter().filter_map(|(name, action)| {
+        let (twin, _) = others.iter().find(|(_, other)| does_the_same(action, other))?;
+        Some((name.as_str(), &***twin))
+    });
+    twins.collect()
 }
 
-/// Returns the action, and its set, that already does what a schedule of a newly imported action would do.
-fn twin_of<'a>(
-    current: &'a CurrentDeclarations,
-    wanted: &File,
-    new: &Schedule,
-) -> Option<(&'a str, &'a str)> {
-    let action = wanted.actions.get(&new.action)?;
-    if input_of(action).is_none() || current.action(&new.action).is_some() {
-        return None;
-    }
-    let same_times = current.crons.iter().filter(|cron| {
-        cron.schedule == new.schedule && cron.time_zone == new.time_zone && !cron.is_paused()
-    });
-    let mut others = same_times.filter_map(|cron| current.action(&cron.spec.action));
-    let twin = others.find(|other| {
-        other.set != wanted.set
-            && other.offer.placement == action.placement
-            && current.team_of_set(&other.set) == wanted.team.as_ref()
-            && read(other).is_ok_and(|it| {
-                (&it.command, &it.confinement, &it.environment, &it.working_dir)
-                    == (
-                        &action.command,
-                        &action.confinement,
-                        &action.environment,
-                        &action.working_dir,
-                    )
-            })
-    })?;
-    Some((&twin.name, &twin.set))
+fn does_the_same(one: &Action, other: &Action) -> bool {
+    one.command == other.command
+        && one.placement == other.placement
+        && one.confinement == other.confinement
+        && one.environment == other.environment
+        && one.working_dir == other.working_dir
 }
 
 /// Returns the tag that records the input from which an action was imported.
