@@ -57,15 +57,14 @@ pub enum Error {
     )]
     SecretKeyUnreachable(u64),
     /// The command needs a feature level that the cluster has not reached. Nothing was proposed.
-    #[error(
-        "this needs feature level {needs}, but the cluster has {has}; the level rises automatically once \
-         all replicas run a version that supports it, and `stint cluster status` shows which do not"
-    )]
+    #[error("this needs feature level {needs}, but the cluster has {has}; {}", level_advice(*is_held))]
     LevelTooLow {
         /// The required feature level.
         needs: Level,
         /// The cluster's feature level.
         has: Level,
+        /// Whether a replica holds the level, so that waiting does not help.
+        is_held: bool,
     },
     /// The data directory or the cluster has a feature level that this version does not support. The replica
     /// refuses to start, or stops.
@@ -123,5 +122,14 @@ impl From<DecodeError> for Error {
             return Self::TooOld { what: what.to_owned(), level };
         }
         Self::Invalid(format!("cannot decode the data on disk: {error}"))
+    }
+}
+
+const fn level_advice(is_held: bool) -> &'static str {
+    if is_held {
+        "it stays there until cluster.hold_level is removed from every replica"
+    } else {
+        "the level rises automatically once all replicas run a version that supports it, and `stint cluster status` \
+         shows which do not"
     }
 }

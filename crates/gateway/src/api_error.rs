@@ -271,11 +271,12 @@ impl From<Error> for ApiError {
             Error::NoLeader(_)
             | Error::Unavailable(_)
             | Error::ShuttingDown
-            | Error::LevelTooLow { .. }
+            | Error::LevelTooLow { is_held: false, .. }
             | Error::TooOld { .. }
             | Error::Removed(_) => Self::NoLeader(message),
             Error::NoSuchMember(id) => Self::NoSuchMember(id.to_string()),
             Error::MembershipRefused(_)
+            | Error::LevelTooLow { is_held: true, .. }
             | Error::SecretUnreadable(_)
             | Error::SecretKeyUnreachable(_) => Self::Conflict(message),
             Error::Unknown(_) => Self::OutcomeUnknown(message),

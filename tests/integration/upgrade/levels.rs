@@ -74,13 +74,13 @@ fn a_held_level_keeps_the_way_back_open() {
     let clean = cluster.stint_ok(&["upgrade", "--check"]).out;
     assert!(clean.starts_with("nothing to do before"), "{clean}");
     cluster.apply(
-        "[actions.export]\nshell = 'echo $STINT_SCHEDULED_DATE'\nschedules = [{ schedule = '0 0 1 1 *' }]\n\
-         [actions.archive]\nshell = 'tar cf a.tar /srv'\nschedules = [{ schedule = '0 0 2 1 *', overlap = 'skip' }]",
+        "[actions.export]\ndescription = 'no tar'\nshell = 'echo $STINT_SCHEDULED_DATE'\nschedules = [{ schedule = '0 0 1 1 *' }]\n\
+         [actions.archive]\nsteps.pack.shell = 'tar cf a.tar /srv'\nschedules = [{ schedule = '0 0 2 1 *', overlap = 'skip' }]",
     );
     cluster.run_job(0, r#"{"action":"tick","priority":90}"#);
     let found = cluster.stint(&["upgrade", "--check"]).assert_code(1).out;
     let named: Vec<_> = found.lines().filter_map(|line| line.strip_prefix("  ")).collect();
-    assert_eq!(named, ["action tick", "action archive"], "{found}");
+    assert_eq!(named, ["action tick", "action archive.pack"], "{found}");
     let (before, load) = (policies(&cluster), Load::start(&cluster));
 
     for (program, is_held) in [(STINT.into(), true), (last_release(), false), (STINT.into(), true)]
@@ -100,6 +100,9 @@ fn a_held_level_keeps_the_way_back_open() {
     }
     let holder = format!(": replica {} has cluster.hold_level; until", cluster.replicas[second].id);
     wait_for_warning(&cluster, leader, &holder);
+    let debounced = r#"{"action":"tick","uniqueKey":"a","uniqueReplace":true}"#;
+    let refusal = cluster.assert_post(leader, "/api/v0/jobs", debounced, 409).body;
+    assert!(refusal.contains("cluster.hold_level"), "{refusal}");
     std::thread::sleep(VERSION_CHECK_WAIT);
     wait_for_level(&cluster, leader, NEWEST - 1);
     hold_level(&cluster, second, false);

@@ -3,7 +3,7 @@
 //! It only reads, with calls that the previous release has. Each rule stands for an item of the changelog that needs a
 //! decision, so a release replaces them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 use stint_client::v0;
@@ -100,16 +100,15 @@ impl Report {
                 return problems.iter().for_each(|it| self.add("line", &it.to_string(), advice));
             }
         };
-        for action in listed {
-            let mut sets = std::iter::once(&file).chain(&file.sets);
-            if let Some(defined) = sets.find_map(|set| set.actions.get(action.name.as_str())) {
-                self.add_action(action, defined);
-            }
+        let sets: BTreeMap<_, _> = listed.iter().map(|it| (&*it.name, &*it.set)).collect();
+        for (name, action) in std::iter::once(&file).chain(&file.sets).flat_map(|it| &it.actions) {
+            self.add_action(name, sets.get(name.as_str()).unwrap_or(&""), action);
         }
     }
 
-    fn add_action(&mut self, v0::Action { name, set, .. }: &v0::Action, action: &Action) {
-        let (definition, files) = (action.definition(), &action.environment_files);
+    fn add_action(&mut self, name: &str, set: &str, action: &Action) {
+        let definition = Action { description: String::new(), ..action.clone() }.definition();
+        let files = &action.environment_files;
         if files.iter().any(|path| path.contains(['*', '?', '['])) {
             let advice = "A pattern in `environment_file` now loads the matching files. Check what they set.";
             self.add("action", name, advice);

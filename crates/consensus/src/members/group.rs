@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use stint_storage::{Log, PEERS_FILE};
@@ -37,8 +36,6 @@ pub(crate) struct Group {
     pub(crate) condition: Mutex<Condition>,
     /// When a request from another cluster was last logged.
     pub(crate) foreign_peer_logged_at: Mutex<Option<Instant>>,
-    /// See [`crate::Config::holds_level`].
-    holds_level: AtomicBool,
 }
 
 impl Group {
@@ -62,16 +59,15 @@ impl Group {
             learners: Mutex::default(),
             condition: Mutex::default(),
             foreign_peer_logged_at: Mutex::default(),
-            holds_level: AtomicBool::default(),
         })
     }
 
     pub(crate) fn hold_level(&self, holds: bool) {
-        self.holds_level.store(holds, Ordering::Relaxed);
+        *self.node().peer_table.holds_level.lock() = holds;
     }
 
     pub(crate) fn holds_level(&self) -> bool {
-        self.holds_level.load(Ordering::Relaxed)
+        *self.node().peer_table.holds_level.lock()
     }
 
     pub(crate) fn node(&self) -> &Arc<Node> {

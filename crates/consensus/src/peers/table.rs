@@ -23,6 +23,8 @@ pub(crate) struct PeerTable {
     calls: Mutex<BTreeMap<u64, Instant>>,
     /// The outcome of this replica's last round of polls.
     pub(crate) links: Mutex<Option<stint_proto::peer::v1::Links>>,
+    /// Whether this replica keeps the cluster at its feature level.
+    pub(crate) holds_level: Mutex<bool>,
 }
 
 /// A peer's last reported status, and when it arrived.
@@ -61,6 +63,11 @@ impl PeerTable {
     pub(crate) fn retain(&self, members: &[u64]) {
         self.reports.lock().retain(|peer, _| members.contains(peer));
         self.calls.lock().retain(|peer, _| members.contains(peer));
+    }
+
+    /// Returns whether this replica or, by its last report, a peer keeps the cluster at its feature level.
+    pub(crate) fn is_level_held(&self) -> bool {
+        *self.holds_level.lock() || self.reports.lock().values().any(|it| it.build.holds_level)
     }
 
     pub(crate) fn record_call(&self, peer: u64) {

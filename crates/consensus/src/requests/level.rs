@@ -28,7 +28,11 @@ impl Requests {
         let needs = command.newer_feature().map_or(Level::FLOOR, Feature::level);
         let is_for_raise = matches!(command, Command::RaiseLevel { .. })
             || matches!(command, Command::Members(it) if matches!(**it, MembersChange::Join { .. }));
-        if needs <= has || is_for_raise { Ok(()) } else { Err(Error::LevelTooLow { needs, has }) }
+        if needs <= has || is_for_raise {
+            return Ok(());
+        }
+        let is_held = has >= Level::FLOOR && self.node.peer_table.is_level_held();
+        Err(Error::LevelTooLow { needs, has, is_held })
     }
 
     /// Fails with the reason while this replica has not applied the floor.
