@@ -51,7 +51,7 @@ def cluster_on_hosts(program: str, directory: Path, settings: list[str]) -> Iter
         system("ip neighbour flush dev hub")
         cluster.initialize()
         for replica in cluster.replicas:
-            replica.command[:0] = ["nsenter", f"--net=/run/netns/{replica.id}"]
+            replica.command[:0] = ["setsid", "nsenter", f"--net=/run/netns/{replica.id}"]
         with cluster:
             try:
                 yield cluster
