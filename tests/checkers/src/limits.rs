@@ -15,7 +15,7 @@ pub struct Limits {
     running: Vec<Arc<Job>>,
     /// Start times in milliseconds since the rule's rate last changed.
     starts: BTreeMap<RuleKey, Vec<u64>>,
-    /// The same for each concurrency key, since the key or its rate last changed.
+    /// Start times for each concurrency key, since the key or its rate last changed.
     key_starts: BTreeMap<(RuleKey, String), Vec<u64>>,
     now_ms: u64,
 }

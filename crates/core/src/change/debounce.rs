@@ -122,7 +122,7 @@ fn since(job: &Job) -> Timestamp {
 }
 
 /// Checks whether a job can take new values. Another user or a parent must not read them, and an administrator may dismiss
-/// what a restore holds.
+/// the jobs that a restore holds.
 fn is_open_to(old: &Job, submitter: Option<&Arc<String>>) -> bool {
     old.is_fresh()
         && old.outdated_by().is_none()

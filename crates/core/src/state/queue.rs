@@ -68,7 +68,7 @@ impl Count {
 struct WaitingLine {
     /// Those that no key holds back.
     open: OpenJobs,
-    /// The same jobs by the turns of their keys, if they take any.
+    /// The open jobs, sorted by the turns of their keys. Empty if keys take no turns.
     by_turn: OpenJobs,
     len: usize,
 }

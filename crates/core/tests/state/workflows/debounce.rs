@@ -16,7 +16,7 @@ use super::cluster::{Cluster, FLOW, WORK, approval, parameter, put_retried, step
 
 const RETRIED: &str = "retried";
 
-/// What the submissions of one key have asked for.
+/// The requested values and times of one key.
 #[derive(Default)]
 struct Wanted {
     value: String,
