@@ -160,7 +160,10 @@ func newKey() string {
 
 // NewStream implements [grpc.ClientConnInterface]. It fails over until the first message has arrived. After that, a
 // failure is [ErrInterrupted]. A watch, [Client.Logs] and [Client.WaitAll] resume instead.
-func (c *Client) NewStream(ctx context.Context, _ *grpc.StreamDesc, method string, options ...grpc.CallOption) (grpc.ClientStream, error) {
+func (c *Client) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, options ...grpc.CallOption) (grpc.ClientStream, error) {
+	if desc != nil && desc.ClientStreams {
+		return nil, fmt.Errorf("%s: a stream of requests is not supported: use Client.Wait", method)
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	return &stream{client: c, ctx: ctx, cancel: cancel, call: call{method: method, isLong: true, options: options}}, nil
 }

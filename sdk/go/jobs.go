@@ -186,45 +186,33 @@ func (c *Client) waitAlone(ctx context.Context, id string) (*stintv0.Job, error)
 // WaitAll yields each of these full ids once, as soon as its job or the last retry has finished. Job is nil if the job
 // does not exist.
 func (c *Client) WaitAll(ctx context.Context, ids []string) Seq[*stintv0.WaitedJob] {
-	return newSeq(ctx, func(ctx context.Context, emit func(*stintv0.WaitedJob)) error {
+	return newSeq(ctx, func(ctx context.Context, emit func(*stintv0.WaitedJob)) (err error) {
 		isReported := map[string]bool{}
-		pending := func() (some []string) {
+		for f, w := c.startFailover(0), new(watched); err == nil; {
+			request, response := &stintv0.WaitJobsRequest{FollowRetries: true}, &stintv0.WaitJobsResponse{}
 			for _, id := range ids {
-				if !isReported[id] && len(some) < waitIDsMax {
-					some = append(some, id)
+				if !isReported[id] && len(request.Ids) < waitIDsMax {
+					request.Ids = append(request.Ids, id)
 				}
 			}
-			return some
-		}
-		return c.waitMessages(ctx, pending, false, func(message *stintv0.WaitJobsResponse) {
-			for _, job := range message.GetJobs() {
-				isReported[job.Id] = true
-				emit(job)
+			if len(request.Ids) == 0 {
+				break
 			}
-		})
+			err = w.each(ctx, f, call{"/stint.v0.Waits/WaitJobs", request, true, nil}, response, func() {
+				for _, job := range response.Jobs {
+					isReported[job.Id] = true
+					emit(job)
+				}
+				f.deadline = time.Now().Add(c.timeout)
+			})
+			if _, ok := err.(*attemptError); ok || Code(err) == "TOO_MANY_REQUESTS" {
+				if err = f.advance(ctx, &attemptError{reason: err.Error()}); err == nil {
+					sleep(ctx, backoffMin)
+				}
+			}
+		}
+		return err
 	})
-}
-
-// waitMessages passes each message for the pending ids to handle, or nil after a failed attempt, until there are none.
-func (c *Client) waitMessages(ctx context.Context, pending func() []string, isShared bool, handle func(*stintv0.WaitJobsResponse)) (err error) {
-	for f, w := c.startFailover(0), new(watched); err == nil; {
-		request, response := &stintv0.WaitJobsRequest{Ids: pending(), FollowRetries: true}, &stintv0.WaitJobsResponse{}
-		if len(request.Ids) == 0 {
-			break
-		}
-		err = w.each(ctx, f, call{"/stint.v0.Waits/WaitJobs", request, true, nil}, response, func() {
-			handle(response)
-			f.deadline = time.Now().Add(c.timeout)
-		})
-		// Waits that share a stream can poll instead.
-		if _, ok := err.(*attemptError); ok || !isShared && Code(err) == "TOO_MANY_REQUESTS" {
-			if err = f.advance(ctx, &attemptError{reason: err.Error()}); err == nil {
-				handle(nil)
-				sleep(ctx, backoffMin)
-			}
-		}
-	}
-	return err
 }
 
 // Result waits for the job and its retries, and returns what it wrote to STINT_RESULT.

@@ -66,10 +66,8 @@ const (
 	sharedJobsMax         = 1000
 	sharedBytesMax        = 1 << 20
 	sharedRequestBytesMax = 64 << 10
-	// streamsMax is the number of streams of shared waits from which a new one takes over others.
-	streamsMax = 16
-	// abandoned is how long such a stream keeps an id that no caller waits for. Dropping it means sending all others again.
-	abandoned = time.Second
+	// waitChangesMax is the number of waits that one message of their stream may add or remove.
+	waitChangesMax = 1000
 	// responseBytesMax is the largest response. The declarations of a large cluster arrive in one message.
 	responseBytesMax = 64 << 20
 )

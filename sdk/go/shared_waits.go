@@ -1,74 +1,66 @@
 package stint
 
-// Concurrent waits share a few streams.
-//
-// A stream's ids are fixed, so the waits that arrive while one opens get the next one. Beyond streamsMax, that also takes
-// over the streams that are not much larger than itself, so an id is sent again only when its stream has grown.
+// Concurrent waits share one stream for each token, which is open for as long as there are any.
 
 import (
 	"context"
 	"errors"
 	"regexp"
-	"sort"
 	"sync"
 	"time"
 
 	"github.com/stint/stint/sdk/go/stintv0"
-	"google.golang.org/protobuf/proto"
+	"google.golang.org/grpc"
 )
 
 var fullID = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
 
-// waits holds the waits of a client that are in progress. Its mutex also guards their lanes and groups.
+// waits holds the waits of a client that are in progress. Its mutex also guards their lanes.
 type waits struct {
 	mutex sync.Mutex
 	// alone counts those that have their own requests.
 	alone int
+	count uint64
 	lanes map[string]*lane
 }
 
-// lane holds the waits of one token.
+// lane holds the waits of one token by their numbers. It is not used again after the last one.
 type lane struct {
-	token  string
-	ctx    context.Context
-	queued []*group
-	open   map[*group]bool
-	// opening is the group whose stream has yet to answer or fail.
-	opening *group
-}
-
-// group holds the waits of one stream.
-type group struct {
-	waiters map[string][]*waiter
+	token   string
 	cancel  func()
-	// isHealthy reports whether its last attempt has answered. Taking over another stream would restart its timeout.
-	isHealthy bool
-	// abandonedAt is when a caller first gave up on an id that the stream still waits for.
-	abandonedAt time.Time
+	waiters map[uint64]*waiter
+	// changed has the waits that have begun or were given up since the last request. wake notifies its sender.
+	changed []uint64
+	wake    chan struct{}
 }
 
 // waiter is one call. After done is closed, it has a job, an error, or must make its own request.
 type waiter struct {
-	group *group
+	id    string
+	since time.Time
 	done  chan struct{}
 	job   *stintv0.Job
 	err   error
 }
 
-// wait waits for a job, on a shared stream if enough other waits are in progress.
+// wait waits for a job, on the shared stream if enough other waits are in progress.
 func (c *Client) wait(ctx context.Context, id string, isOfBatch bool) (*stintv0.Job, error) {
 	all := &c.waits
 	token, mayShare := c.sharedToken(ctx)
 	all.mutex.Lock()
 	if mayShare && (isOfBatch || all.alone >= aloneMin) && fullID.MatchString(id) {
-		w := c.addWaiter(ctx, token, id)
+		all.count++
+		l, number, w := c.laneOf(ctx, token), all.count, &waiter{id: id, since: time.Now(), done: make(chan struct{})}
+		l.waiters[number] = w
+		l.onChange(number)
 		all.mutex.Unlock()
 		select {
 		case <-w.done:
 		case <-ctx.Done():
 			all.mutex.Lock()
 			defer all.mutex.Unlock()
-			w.group.remove(id, w)
+			all.end(l, number, nil, nil)
+			l.onChange(number)
 			return nil, ctx.Err()
 		}
 		if w.job != nil || w.err != nil {
@@ -85,147 +77,116 @@ func (c *Client) wait(ctx context.Context, id string, isOfBatch bool) (*stintv0.
 	return job, err
 }
 
-func (c *Client) addWaiter(ctx context.Context, token, id string) *waiter {
+func (c *Client) laneOf(ctx context.Context, token string) *lane {
 	if c.waits.lanes == nil {
 		c.waits.lanes = map[string]*lane{}
 	}
-	l := c.waits.lanes[token]
-	if l == nil {
-		l = &lane{token: token, ctx: detached{ctx}, open: map[*group]bool{}}
-		c.waits.lanes[token] = l
+	if c.waits.lanes[token] == nil {
+		ctx, cancel := context.WithCancel(detached{ctx})
+		c.waits.lanes[token] = &lane{token: token, cancel: cancel, waiters: map[uint64]*waiter{}}
+		go c.runLane(ctx, c.waits.lanes[token])
 	}
-	w := &waiter{group: l.groupWithSpace(1), done: make(chan struct{})}
-	w.group.waiters[id] = append(w.group.waiters[id], w)
-	c.openNext(l)
-	return w
+	return c.waits.lanes[token]
 }
 
-func (c *Client) openNext(l *lane) {
-	if l.opening == nil && len(l.queued) > 0 {
-		// It stays in the queue until its goroutine runs, so that the callers that have resumed together can join.
-		l.opening = l.queued[0]
-		go c.read(l, l.opening)
+func (l *lane) onChange(number uint64) {
+	l.changed = append(l.changed, number)
+	select {
+	case l.wake <- struct{}{}:
+	default:
 	}
 }
 
-// read runs the stream of a group.
-func (c *Client) read(l *lane, g *group) {
-	ctx, cancel := context.WithCancel(l.ctx)
-	defer cancel()
-	mutex := &c.waits.mutex
-	mutex.Lock()
-	if l.queued, g.cancel = l.queued[1:], cancel; len(l.open) >= streamsMax {
-		l.takeOver(g)
-	}
-	l.open[g] = true
-	mutex.Unlock()
-	pending := func() (ids []string) {
-		mutex.Lock()
-		defer mutex.Unlock()
-		for id := range g.waiters {
-			ids = append(ids, id)
-		}
-		return ids
-	}
-	err := c.waitMessages(ctx, pending, true, func(message *stintv0.WaitJobsResponse) {
-		mutex.Lock()
-		defer mutex.Unlock()
-		l.handle(g, message)
-		c.openNext(l)
-	})
-	if !errors.Is(err, ErrUnreachable) {
-		err = nil
-	}
-	mutex.Lock()
-	defer mutex.Unlock()
-	for id := range g.waiters {
-		g.resolve(id, nil, err)
-	}
-	if delete(l.open, g); l.opening == g {
-		l.opening = nil
-	}
-	if c.openNext(l); len(l.open)+len(l.queued) == 0 {
-		delete(c.waits.lanes, l.token)
-	}
-}
-
-// handle takes a message of a group's stream, or nil for a failed attempt.
-func (l *lane) handle(g *group, message *stintv0.WaitJobsResponse) {
-	g.isHealthy = message != nil
-	for _, waited := range message.GetJobs() {
-		g.resolve(waited.Id, waited.Job, nil)
-	}
-	// A job lends its place for as long as a stream has the id of a job that it has waited for.
-	if len(g.waiters) == 0 {
-		g.cancel()
-	} else if g.isHealthy && !g.abandonedAt.IsZero() && time.Since(g.abandonedAt) > abandoned {
-		g.moveTo(l.groupWithSpace(len(g.waiters)))
-	}
-	if l.opening == g {
-		l.opening = nil
-	}
-}
-
-func (l *lane) groupWithSpace(ids int) *group {
-	if count := len(l.queued); count == 0 || len(l.queued[count-1].waiters)+ids > waitIDsMax {
-		l.queued = append(l.queued, &group{waiters: map[string][]*waiter{}, cancel: func() {}})
-	}
-	return l.queued[len(l.queued)-1]
-}
-
-func (l *lane) takeOver(g *group) {
-	var healthy []*group
-	for other := range l.open {
-		if other.isHealthy {
-			healthy = append(healthy, other)
+func (all *waits) end(l *lane, number uint64, job *stintv0.Job, err error) {
+	if w := l.waiters[number]; w != nil {
+		w.job, w.err = job, err
+		close(w.done)
+		if delete(l.waiters, number); len(l.waiters) == 0 {
+			delete(all.lanes, l.token)
+			l.cancel()
 		}
 	}
-	sort.Slice(healthy, func(a, b int) bool { return len(healthy[a].waiters) < len(healthy[b].waiters) })
-	for _, other := range healthy {
-		if own, more := len(g.waiters), len(other.waiters); more > 2*own || own+more > waitIDsMax {
+}
+
+// runLane ends all waits of a lane. Each round has the timeout of the oldest one that is left.
+func (c *Client) runLane(ctx context.Context, l *lane) {
+	all := &c.waits
+	all.mutex.Lock()
+	defer all.mutex.Unlock()
+	for len(l.waiters) > 0 {
+		var age time.Duration
+		for _, w := range l.waiters {
+			age = -shorter(-age, -time.Since(w.since))
+		}
+		f := c.startFailover(-age)
+		all.mutex.Unlock()
+		err := c.readLane(ctx, l, f)
+		all.mutex.Lock()
+		timeLeft := -shorter(0, time.Since(f.deadline))
+		for number, w := range l.waiters {
+			if !errors.Is(err, ErrUnreachable) {
+				all.end(l, number, nil, nil)
+			} else if time.Since(w.since) >= c.timeout-timeLeft-backoffMin {
+				all.end(l, number, nil, err)
+			}
+		}
+	}
+}
+
+// readLane runs the stream of a lane, until it is canceled, refused or out of time.
+func (c *Client) readLane(ctx context.Context, l *lane, f *failover) (err error) {
+	all, response := &c.waits, &stintv0.StreamWaitsResponse{}
+	send := func(stream grpc.ClientStream) {
+		all.mutex.Lock()
+		defer all.mutex.Unlock()
+		l.changed, l.wake = nil, make(chan struct{}, 1)
+		for number := range l.waiters {
+			l.onChange(number)
+		}
+		go all.sendChanges(l, l.wake, stream)
+	}
+	for w := new(watched); err == nil; {
+		err = w.each(ctx, f, call{"/stint.v0.Waits/StreamWaits", send, true, nil}, response, func() {
+			f.started, f.deadline, f.pause = time.Now(), time.Now().Add(c.timeout), backoffMin
+			all.mutex.Lock()
+			defer all.mutex.Unlock()
+			for _, ended := range response.Waits {
+				all.end(l, ended.Number, ended.Job, nil)
+			}
+		})
+		if err == nil {
+			err = &attemptError{reason: "the stream has ended early"}
+		}
+		if failure, ok := err.(*attemptError); ok {
+			err = f.advance(ctx, failure)
+		}
+	}
+	return err
+}
+
+// sendChanges sends the requests of one stream until that ends. Its reader reports the cause.
+func (all *waits) sendChanges(l *lane, wake chan struct{}, stream grpc.ClientStream) {
+	for {
+		request := &stintv0.StreamWaitsRequest{}
+		all.mutex.Lock()
+		count := 0
+		for ; l.wake == wake && len(l.changed) > 0 && count < waitChangesMax; count++ {
+			if number := l.changed[0]; l.waiters[number] != nil {
+				request.Add = append(request.Add, &stintv0.NewWait{Number: number, Id: l.waiters[number].id})
+			} else {
+				request.Remove = append(request.Remove, number)
+			}
+			l.changed = l.changed[1:]
+		}
+		all.mutex.Unlock()
+		if count == 0 {
+			select {
+			case <-wake:
+			case <-stream.Context().Done():
+				return
+			}
+		} else if stream.SendMsg(request) != nil {
 			return
 		}
-		other.moveTo(g)
 	}
-}
-
-func (g *group) resolve(id string, job *stintv0.Job, err error) {
-	// The first caller gets the original, which it may change, so it comes last.
-	for index := len(g.waiters[id]) - 1; index >= 0; index-- {
-		w := g.waiters[id][index]
-		if w.job, w.err = job, err; index > 0 && job != nil {
-			w.job = proto.Clone(job).(*stintv0.Job)
-		}
-		close(w.done)
-	}
-	delete(g.waiters, id)
-}
-
-func (g *group) remove(id string, w *waiter) {
-	var others []*waiter
-	for _, each := range g.waiters[id] {
-		if each != w {
-			others = append(others, each)
-		}
-	}
-	if g.waiters[id] = others; len(others) == 0 {
-		if delete(g.waiters, id); g.abandonedAt.IsZero() {
-			g.abandonedAt = time.Now()
-		}
-	}
-	if len(g.waiters) == 0 {
-		g.cancel()
-	}
-}
-
-// moveTo ends the stream, and gives its waits to another group.
-func (g *group) moveTo(other *group) {
-	for id, waiters := range g.waiters {
-		for _, w := range waiters {
-			w.group = other
-		}
-		other.waiters[id] = append(other.waiters[id], waiters...)
-		delete(g.waiters, id)
-	}
-	g.cancel()
 }

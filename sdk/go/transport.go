@@ -90,7 +90,8 @@ func (f *failover) advance(ctx context.Context, failure *attemptError) error {
 
 // call is a request, as each attempt sends it.
 type call struct {
-	method  string
+	method string
+	// request is a message. For a two-way stream, it is a function that starts to send the messages.
 	request any
 	// isLong reports whether the replica may hold the call for a long time.
 	isLong  bool
@@ -160,9 +161,13 @@ func (r *replica) open(ctx context.Context, c call) (grpc.ClientStream, error) {
 	if token := r.token(ctx); token != "" {
 		ctx = metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+token)
 	}
-	stream, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true}, r.prefix+c.method, c.options...)
+	send, isTwoWay := c.request.(func(grpc.ClientStream))
+	stream, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true, ClientStreams: isTwoWay}, r.prefix+c.method, c.options...)
 	if err != nil {
 		return nil, classify(err, false)
+	} else if isTwoWay {
+		send(stream)
+		return stream, nil
 	} else if err := stream.SendMsg(c.request); err != nil && err != io.EOF { // After io.EOF, RecvMsg returns the cause.
 		return nil, classify(err, true)
 	}

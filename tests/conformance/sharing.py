@@ -8,6 +8,7 @@ the test releases it, and any other job returns its parameter `text` at once.
 """
 
 import argparse
+import queue
 import random
 import shlex
 import threading
@@ -16,7 +17,7 @@ import uuid
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import Any, NoReturn
 
@@ -31,8 +32,8 @@ from stint import v0
 
 CALLS = 80
 HEARTBEAT_SECONDS = 0.2
-# The clients' limit of 16, and the streams of doubling sizes beyond it.
-STREAMS_MAX = 24
+# The waits that get their own requests before further ones share.
+ALONE = 4
 MISSING = "00000000-0000-4000-8000-000000000000"
 
 
@@ -46,7 +47,8 @@ class Model(grpc.GenericRpcHandler):
         self.by_id: dict[str, v0.Job] = {}
         # The keys or ids of each request. Copies of one request count once.
         self.requests: set[tuple[str, frozenset[str]]] = set()
-        self.streams: dict[object, set[str]] = {}
+        self.streams: dict[object, dict[int, str]] = {}
+        self.streams_opened = 0
         self.is_open, self.has_released = threading.Event(), threading.Event()
         self.lock = threading.Lock()
         self._random, self._faults = random.Random(seed), faults
@@ -75,13 +77,14 @@ class Model(grpc.GenericRpcHandler):
 
     def service(self, details: grpc.HandlerCallDetails) -> Any:
         name = details.method.rpartition("/")[2]
+        if name == "StreamWaits":
+            return None if "old" in self._faults else grpc.stream_stream_rpc_method_handler(self._stream)
 
         def respond(request: bytes, context: grpc.ServicerContext) -> Iterator[bytes]:
             self.is_open.wait(TIMEOUT)
             fault = self._random.choice(self._faults)
-            if name == "WaitJobs":
-                yield from self._stream(v0.WaitJobsRequest.FromString(request), fault, context)
-                return
+            if fault == "down":
+                context.abort(grpc.StatusCode.UNAVAILABLE, "down")
             try:
                 answer = [self._answer(name, request) for _ in range(2 if fault == "duplicated" else 1)][-1]
             except Refusal as refusal:
@@ -108,27 +111,50 @@ class Model(grpc.GenericRpcHandler):
             return v0.SubmitJobsResponse(jobs=self.add(jobs)).SerializeToString()
         return b""
 
-    def _stream(self, request: v0.WaitJobsRequest, fault: str, context: grpc.ServicerContext) -> Iterator[bytes]:
-        assert request.follow_retries
-        self.requests.add(("WaitJobs", frozenset(request.ids)))
-        pending = self.streams[context] = set(request.ids)
+    def _stream(self, requests: Iterator[bytes], context: grpc.ServicerContext) -> Iterator[bytes]:
+        arrived, pending, is_closed = queue.SimpleQueue[bytes | None](), dict[int, str](), False
+
+        def receive() -> None:
+            with suppress(grpc.RpcError):
+                for request in requests:
+                    arrived.put(request)
+            arrived.put(None)
+
+        self.is_open.wait(TIMEOUT)
+        if "down" in self._faults:
+            context.abort(grpc.StatusCode.UNAVAILABLE, "down")
+        threading.Thread(target=receive, daemon=True).start()
+        self.streams[context] = pending
+        self.streams_opened += 1
         try:
-            while pending and context.is_active():
-                was_released = self.has_released.is_set()
-                all_jobs = [v0.WaitedJob(id=id, job=self.read(id) if id in self.by_id else None) for id in pending]
-                jobs = [each for each in all_jobs if each.job.status != "running"]
-                pending -= {each.id for each in jobs}
-                message = jobs * 2 if fault == "duplicated" else jobs[::2] if fault == "lost" else jobs
-                yield v0.WaitJobsResponse(jobs=message).SerializeToString()
+            while context.is_active() and (pending or not is_closed):
+                with suppress(queue.Empty):
+                    for request in [arrived.get(timeout=HEARTBEAT_SECONDS), *drain(arrived)]:
+                        is_closed = request is None
+                        self._change(pending, v0.StreamWaitsRequest.FromString(request or b""))
+                jobs = {number: self.read(id) if id in self.by_id else None for number, id in pending.items()}
+                ended = [v0.EndedWait(number=n, job=job) for n, job in jobs.items() if not job or job.status == "done"]
+                for each in ended:
+                    del pending[each.number]
+                fault = self._random.choice(self._faults)
+                yield v0.StreamWaitsResponse(waits=ended[::2] if fault == "lost" else ended).SerializeToString()
                 if fault == "lost":
                     context.abort(grpc.StatusCode.UNAVAILABLE, "lost")
-                if pending and not was_released:
-                    self.has_released.wait(HEARTBEAT_SECONDS)
         finally:
             del self.streams[context]
 
+    def _change(self, pending: dict[int, str], request: v0.StreamWaitsRequest) -> None:
+        self.requests.add(("StreamWaits", frozenset(wait.id for wait in request.add)))
+        pending.update((wait.number, wait.id) for wait in request.add)
+        for number in request.remove:
+            pending.pop(number, None)
+
     def awaited(self) -> set[str]:
-        return set().union(*[set(ids) for ids in list(self.streams.values())])
+        return set().union(*[set(waits.copy().values()) for waits in list(self.streams.values())])
+
+
+def drain(items: "queue.SimpleQueue[bytes | None]") -> list[bytes | None]:
+    return [items.get() for _ in range(items.qsize())]
 
 
 def refuse(context: grpc.ServicerContext, code: str, message: str) -> NoReturn:
@@ -208,7 +234,8 @@ def concurrent_calls_share_requests(subject: Subject) -> None:
         with subject.run(model, calls) as outcomes:
             for call, outcome in outcomes:
                 equal([outcome], allowed(model, call))
-        counts = Counter(name for name, _ in model.requests)
+        counts = Counter(name for name, _ in model.requests if name != "StreamWaits")
+        counts["StreamWaits"] = model.streams_opened
         assert max(counts.values()) < CALLS * 3 / 4, (kind, counts)
 
 
@@ -255,15 +282,42 @@ def each_call_times_out_with_its_own_key(subject: Subject) -> None:
             )
 
 
-def waits_that_trickle_in_keep_few_streams(subject: Subject) -> None:
+def staggered_waits_use_one_stream(subject: Subject) -> None:
     model = Model(subject.seed, ["none"])
-    calls = [Call("wait", id, start_ms=10 * number) for number, id in enumerate(slow_jobs(model, CALLS))]
+    calls = [Call("wait", id, start_ms=number) for number, id in enumerate(slow_jobs(model, 1000))]
     with subject.run(model, calls) as outcomes:
-        wait_until("all waits", lambda: len(set().union(*(ids for _, ids in list(model.requests)))) == CALLS)
-        wait_until("few streams", lambda: len(model.streams) <= STREAMS_MAX)
+        wait_until("all waits", lambda: len(model.awaited()) >= len(calls) - ALONE and len(model.streams) == 1)
         model.has_released.set()
         for call, outcome in outcomes:
             equal([outcome], allowed(model, call))
+        wait_until("the idle client to close its stream", lambda: not model.streams)
+    # A stall of this machine looks like a silent replica, and moves the stream.
+    assert model.streams_opened <= 3, model.streams_opened
+
+
+def waits_work_without_the_stream(subject: Subject) -> None:
+    model = Model(subject.seed, ["old"])
+    calls = [Call("wait", id) for id in slow_jobs(model, 20)]
+    with subject.run(model, calls) as outcomes:
+        wait_until("a request for each wait", lambda: len(model.requests) == len(calls))
+        model.has_released.set()
+        for call, outcome in outcomes:
+            equal([outcome], allowed(model, call))
+
+
+def each_wait_has_its_own_timeout(subject: Subject) -> None:
+    faults = ["down"]
+    model = Model(subject.seed, faults)
+    *early, late = slow_jobs(model, 20)
+    # The last one joins the stream shortly before the others give up, which is after 1 to 2 s.
+    calls = [*(Call("wait", id) for id in early), Call("wait", late, start_ms=900)]
+    with subject.run(model, calls, timeout=2) as outcomes:
+        seen = [next(outcomes)]
+        faults[0] = "none"
+        model.has_released.set()
+        seen += outcomes
+    equal(seen[0][1], "unreachable")
+    equal([outcome for call, outcome in seen if call.subject == late], allowed(model, calls[-1]))
 
 
 def main() -> None:
@@ -273,7 +327,7 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=1)
     options = parser.parse_args()
     once: list[Callable[[Subject], None]] = [concurrent_calls_share_requests, each_call_times_out_with_its_own_key]
-    once.append(waits_that_trickle_in_keep_few_streams)
+    once += [staggered_waits_use_one_stream, waits_work_without_the_stream, each_wait_has_its_own_timeout]
     plans = [(check, options.seed) for check in once]
     plans += [(each_call_has_its_own_outcome, options.seed + number) for number in range(options.rounds)]
     for name, _, command in (each.partition("=") for each in options.drivers):

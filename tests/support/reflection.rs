@@ -61,7 +61,8 @@ impl GrpcMethods {
         let methods = services.iter().filter(|service| service.full_name().starts_with("stint."));
         let methods = methods.flat_map(|service| service.methods().collect::<Vec<_>>());
         let mut by_name = BTreeMap::new();
-        for method in methods {
+        // `StreamWaits` is no operation of its own, and has its own tests.
+        for method in methods.filter(|method| !method.is_client_streaming()) {
             let previous = by_name.insert(method.name().to_owned(), method);
             assert!(previous.is_none(), "duplicate method name: {previous:?}");
         }

@@ -94,7 +94,7 @@ pub(crate) use sign_in::{SignIn, SignIns};
 pub(crate) use submission::{Submission, encoded};
 pub(crate) use teams::View;
 pub(crate) use triggers::{HOOKS_PATH, WebhookAnswer};
-pub(crate) use wait::{Awaited, WaitReader, Waited, wait_time};
+pub(crate) use wait::{Awaited, WaitChanges, WaitReader, Waited, wait_time};
 pub(crate) use workflows::{RunPeriod, WorkflowRunView};
 
 pub(crate) use crate::api_error::ApiError;

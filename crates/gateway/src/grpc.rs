@@ -28,6 +28,7 @@ pub(crate) use status::status;
 
 use crate::api::Api;
 use crate::limits;
+use crate::operation::Operation;
 
 /// The path prefix of the health service. It needs no token, because load balancers have none.
 pub(crate) const HEALTH_PATH: &str = "/grpc.health.v1.Health/";
@@ -68,7 +69,9 @@ pub(crate) fn router(api: &Arc<Api>) -> (Router, Health) {
         .add_service(server!(secrets_server::SecretsServer, max))
         .add_service(server!(audit_server::AuditServer, max))
         .add_service(health_service);
-    (reflection::add_to(routes.prepare().into_axum_router()), health)
+    let stream_waits = server!(waits_server::WaitsServer, limits::SMALL_BODY_BYTES_MAX);
+    let services = routes.prepare().into_axum_router();
+    (reflection::add_to(services.route_service(Operation::STREAM_WAITS_PATH, stream_waits)), health)
 }
 
 /// Returns whether the content type marks a request as gRPC.

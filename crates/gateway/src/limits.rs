@@ -212,6 +212,9 @@ pub(crate) const WAIT_MAX: Duration = Duration::from_mins(5);
 /// The maximum number of ids in one `WaitJobs`, which is the size of a batch.
 pub(crate) const WAIT_IDS_MAX: usize = stint_core::limits::BATCH_MAX;
 
+/// The maximum number of changes in one message of `StreamWaits`. They fit in a small body, which needs no page slot.
+pub(crate) const WAIT_CHANGES_MAX: usize = 1_000;
+
 /// The maximum number of ids in all open waits of a replica, which take about 100 MB. One client may use half.
 pub(crate) const AWAITED_JOBS_MAX: usize = 500_000;
 

@@ -135,6 +135,9 @@ impl Operation {
     /// The prefix of all HTTP routes.
     pub const BASE_PATH: &str = "/api/v0";
 
+    /// The second gRPC method of [`Self::WaitJobs`]. It is the only one with a stream of requests, and has no route.
+    pub const STREAM_WAITS_PATH: &str = "/stint.v0.Waits/StreamWaits";
+
     /// Checks whether the original v0 API has the route, whose clients may send fields that mean nothing here.
     pub(crate) const fn ignores_unknown_fields(self) -> bool {
         matches!(
@@ -163,6 +166,9 @@ impl Operation {
 
     /// Looks up an operation by its gRPC path, such as `/stint.v0.Jobs/ListJobs`.
     pub(crate) fn of_grpc(path: &str) -> Option<Self> {
+        if path == Self::STREAM_WAITS_PATH {
+            return Some(Self::WaitJobs);
+        }
         let (service, method) = path.strip_prefix('/')?.split_once('/')?;
         Self::ALL.into_iter().find(|operation| operation.grpc() == (service, method))
     }

@@ -242,6 +242,12 @@ pub(crate) fn waited(batch: Vec<api::Waited>) -> v0::WaitJobsResponse {
     v0::WaitJobsResponse { jobs: batch.into_iter().map(one).collect() }
 }
 
+pub(crate) fn ended_waits(batch: &[api::Waited]) -> v0::StreamWaitsResponse {
+    let one =
+        |it: &api::Waited| v0::EndedWait { number: it.position, job: it.job.as_ref().map(job) };
+    v0::StreamWaitsResponse { waits: batch.iter().map(one).collect() }
+}
+
 pub(crate) fn attempts(view: &JobView, tries: &[JobView]) -> v0::ListJobAttemptsResponse {
     let job = &*view.job;
     let attempts = job.extra().attempts.iter().map(|one| attempt(one, &view.hosts)).collect();

@@ -187,6 +187,227 @@ func (x *WaitedJob) GetJob() *Job {
 	return nil
 }
 
+// Up to 1,000 changes in all, in at most 64 KiB. Only in gRPC.
+type StreamWaitsRequest struct {
+	state         protoimpl.MessageState
+	sizeCache     protoimpl.SizeCache
+	unknownFields protoimpl.UnknownFields
+
+	// The waits that begin.
+	Add []*NewWait `protobuf:"bytes,1,rep,name=add,proto3" json:"add,omitempty"`
+	// The numbers of waits to give up. Unknown ones are ignored.
+	Remove []uint64 `protobuf:"varint,2,rep,packed,name=remove,proto3" json:"remove,omitempty"`
+}
+
+func (x *StreamWaitsRequest) Reset() {
+	*x = StreamWaitsRequest{}
+	if protoimpl.UnsafeEnabled {
+		mi := &file_stint_v0_waits_proto_msgTypes[3]
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		ms.StoreMessageInfo(mi)
+	}
+}
+
+func (x *StreamWaitsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StreamWaitsRequest) ProtoMessage() {}
+
+func (x *StreamWaitsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_stint_v0_waits_proto_msgTypes[3]
+	if protoimpl.UnsafeEnabled && x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StreamWaitsRequest.ProtoReflect.Descriptor instead.
+func (*StreamWaitsRequest) Descriptor() ([]byte, []int) {
+	return file_stint_v0_waits_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *StreamWaitsRequest) GetAdd() []*NewWait {
+	if x != nil {
+		return x.Add
+	}
+	return nil
+}
+
+func (x *StreamWaitsRequest) GetRemove() []uint64 {
+	if x != nil {
+		return x.Remove
+	}
+	return nil
+}
+
+type NewWait struct {
+	state         protoimpl.MessageState
+	sizeCache     protoimpl.SizeCache
+	unknownFields protoimpl.UnknownFields
+
+	// A number that the client has not used on this stream.
+	Number uint64 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	// A full job id.
+	Id string `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+}
+
+func (x *NewWait) Reset() {
+	*x = NewWait{}
+	if protoimpl.UnsafeEnabled {
+		mi := &file_stint_v0_waits_proto_msgTypes[4]
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		ms.StoreMessageInfo(mi)
+	}
+}
+
+func (x *NewWait) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NewWait) ProtoMessage() {}
+
+func (x *NewWait) ProtoReflect() protoreflect.Message {
+	mi := &file_stint_v0_waits_proto_msgTypes[4]
+	if protoimpl.UnsafeEnabled && x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NewWait.ProtoReflect.Descriptor instead.
+func (*NewWait) Descriptor() ([]byte, []int) {
+	return file_stint_v0_waits_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *NewWait) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *NewWait) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+// An empty one is sent after every 10 seconds of silence.
+type StreamWaitsResponse struct {
+	state         protoimpl.MessageState
+	sizeCache     protoimpl.SizeCache
+	unknownFields protoimpl.UnknownFields
+
+	// The waits that have ended since the previous message.
+	Waits []*EndedWait `protobuf:"bytes,1,rep,name=waits,proto3" json:"waits,omitempty"`
+}
+
+func (x *StreamWaitsResponse) Reset() {
+	*x = StreamWaitsResponse{}
+	if protoimpl.UnsafeEnabled {
+		mi := &file_stint_v0_waits_proto_msgTypes[5]
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		ms.StoreMessageInfo(mi)
+	}
+}
+
+func (x *StreamWaitsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StreamWaitsResponse) ProtoMessage() {}
+
+func (x *StreamWaitsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_stint_v0_waits_proto_msgTypes[5]
+	if protoimpl.UnsafeEnabled && x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StreamWaitsResponse.ProtoReflect.Descriptor instead.
+func (*StreamWaitsResponse) Descriptor() ([]byte, []int) {
+	return file_stint_v0_waits_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *StreamWaitsResponse) GetWaits() []*EndedWait {
+	if x != nil {
+		return x.Waits
+	}
+	return nil
+}
+
+type EndedWait struct {
+	state         protoimpl.MessageState
+	sizeCache     protoimpl.SizeCache
+	unknownFields protoimpl.UnknownFields
+
+	// The number from the request.
+	Number uint64 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	// The last try. Absent if the id is invalid, unknown, forbidden or over a limit: then use `GetJob`.
+	Job *Job `protobuf:"bytes,2,opt,name=job,proto3,oneof" json:"job,omitempty"`
+}
+
+func (x *EndedWait) Reset() {
+	*x = EndedWait{}
+	if protoimpl.UnsafeEnabled {
+		mi := &file_stint_v0_waits_proto_msgTypes[6]
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		ms.StoreMessageInfo(mi)
+	}
+}
+
+func (x *EndedWait) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EndedWait) ProtoMessage() {}
+
+func (x *EndedWait) ProtoReflect() protoreflect.Message {
+	mi := &file_stint_v0_waits_proto_msgTypes[6]
+	if protoimpl.UnsafeEnabled && x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EndedWait.ProtoReflect.Descriptor instead.
+func (*EndedWait) Descriptor() ([]byte, []int) {
+	return file_stint_v0_waits_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *EndedWait) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *EndedWait) GetJob() *Job {
+	if x != nil {
+		return x.Job
+	}
+	return nil
+}
+
 var File_stint_v0_waits_proto protoreflect.FileDescriptor
 
 var file_stint_v0_waits_proto_rawDesc = []byte{
@@ -208,17 +429,40 @@ var file_stint_v0_waits_proto_rawDesc = []byte{
 	0x69, 0x64, 0x52, 0x02, 0x69, 0x64, 0x12, 0x24, 0x0a, 0x03, 0x6a, 0x6f, 0x62, 0x18, 0x02, 0x20,
 	0x01, 0x28, 0x0b, 0x32, 0x0d, 0x2e, 0x73, 0x74, 0x69, 0x6e, 0x74, 0x2e, 0x76, 0x30, 0x2e, 0x4a,
 	0x6f, 0x62, 0x48, 0x00, 0x52, 0x03, 0x6a, 0x6f, 0x62, 0x88, 0x01, 0x01, 0x42, 0x06, 0x0a, 0x04,
-	0x5f, 0x6a, 0x6f, 0x62, 0x32, 0x51, 0x0a, 0x05, 0x57, 0x61, 0x69, 0x74, 0x73, 0x12, 0x48, 0x0a,
-	0x08, 0x57, 0x61, 0x69, 0x74, 0x4a, 0x6f, 0x62, 0x73, 0x12, 0x19, 0x2e, 0x73, 0x74, 0x69, 0x6e,
-	0x74, 0x2e, 0x76, 0x30, 0x2e, 0x57, 0x61, 0x69, 0x74, 0x4a, 0x6f, 0x62, 0x73, 0x52, 0x65, 0x71,
-	0x75, 0x65, 0x73, 0x74, 0x1a, 0x1a, 0x2e, 0x73, 0x74, 0x69, 0x6e, 0x74, 0x2e, 0x76, 0x30, 0x2e,
-	0x57, 0x61, 0x69, 0x74, 0x4a, 0x6f, 0x62, 0x73, 0x52, 0x65, 0x73, 0x70, 0x6f, 0x6e, 0x73, 0x65,
-	0x22, 0x03, 0x90, 0x02, 0x01, 0x30, 0x01, 0x42, 0x40, 0x42, 0x0f, 0x57, 0x61, 0x69, 0x74, 0x73,
-	0x4f, 0x75, 0x74, 0x65, 0x72, 0x43, 0x6c, 0x61, 0x73, 0x73, 0x5a, 0x2d, 0x67, 0x69, 0x74, 0x68,
-	0x75, 0x62, 0x2e, 0x63, 0x6f, 0x6d, 0x2f, 0x73, 0x74, 0x69, 0x6e, 0x74, 0x2f, 0x73, 0x74, 0x69,
-	0x6e, 0x74, 0x2f, 0x70, 0x72, 0x6f, 0x74, 0x6f, 0x2f, 0x73, 0x74, 0x69, 0x6e, 0x74, 0x2f, 0x76,
-	0x30, 0x3b, 0x73, 0x74, 0x69, 0x6e, 0x74, 0x76, 0x30, 0x62, 0x06, 0x70, 0x72, 0x6f, 0x74, 0x6f,
-	0x33,
+	0x5f, 0x6a, 0x6f, 0x62, 0x22, 0x51, 0x0a, 0x12, 0x53, 0x74, 0x72, 0x65, 0x61, 0x6d, 0x57, 0x61,
+	0x69, 0x74, 0x73, 0x52, 0x65, 0x71, 0x75, 0x65, 0x73, 0x74, 0x12, 0x23, 0x0a, 0x03, 0x61, 0x64,
+	0x64, 0x18, 0x01, 0x20, 0x03, 0x28, 0x0b, 0x32, 0x11, 0x2e, 0x73, 0x74, 0x69, 0x6e, 0x74, 0x2e,
+	0x76, 0x30, 0x2e, 0x4e, 0x65, 0x77, 0x57, 0x61, 0x69, 0x74, 0x52, 0x03, 0x61, 0x64, 0x64, 0x12,
+	0x16, 0x0a, 0x06, 0x72, 0x65, 0x6d, 0x6f, 0x76, 0x65, 0x18, 0x02, 0x20, 0x03, 0x28, 0x04, 0x52,
+	0x06, 0x72, 0x65, 0x6d, 0x6f, 0x76, 0x65, 0x22, 0x31, 0x0a, 0x07, 0x4e, 0x65, 0x77, 0x57, 0x61,
+	0x69, 0x74, 0x12, 0x16, 0x0a, 0x06, 0x6e, 0x75, 0x6d, 0x62, 0x65, 0x72, 0x18, 0x01, 0x20, 0x01,
+	0x28, 0x04, 0x52, 0x06, 0x6e, 0x75, 0x6d, 0x62, 0x65, 0x72, 0x12, 0x0e, 0x0a, 0x02, 0x69, 0x64,
+	0x18, 0x02, 0x20, 0x01, 0x28, 0x09, 0x52, 0x02, 0x69, 0x64, 0x22, 0x40, 0x0a, 0x13, 0x53, 0x74,
+	0x72, 0x65, 0x61, 0x6d, 0x57, 0x61, 0x69, 0x74, 0x73, 0x52, 0x65, 0x73, 0x70, 0x6f, 0x6e, 0x73,
+	0x65, 0x12, 0x29, 0x0a, 0x05, 0x77, 0x61, 0x69, 0x74, 0x73, 0x18, 0x01, 0x20, 0x03, 0x28, 0x0b,
+	0x32, 0x13, 0x2e, 0x73, 0x74, 0x69, 0x6e, 0x74, 0x2e, 0x76, 0x30, 0x2e, 0x45, 0x6e, 0x64, 0x65,
+	0x64, 0x57, 0x61, 0x69, 0x74, 0x52, 0x05, 0x77, 0x61, 0x69, 0x74, 0x73, 0x22, 0x51, 0x0a, 0x09,
+	0x45, 0x6e, 0x64, 0x65, 0x64, 0x57, 0x61, 0x69, 0x74, 0x12, 0x16, 0x0a, 0x06, 0x6e, 0x75, 0x6d,
+	0x62, 0x65, 0x72, 0x18, 0x01, 0x20, 0x01, 0x28, 0x04, 0x52, 0x06, 0x6e, 0x75, 0x6d, 0x62, 0x65,
+	0x72, 0x12, 0x24, 0x0a, 0x03, 0x6a, 0x6f, 0x62, 0x18, 0x02, 0x20, 0x01, 0x28, 0x0b, 0x32, 0x0d,
+	0x2e, 0x73, 0x74, 0x69, 0x6e, 0x74, 0x2e, 0x76, 0x30, 0x2e, 0x4a, 0x6f, 0x62, 0x48, 0x00, 0x52,
+	0x03, 0x6a, 0x6f, 0x62, 0x88, 0x01, 0x01, 0x42, 0x06, 0x0a, 0x04, 0x5f, 0x6a, 0x6f, 0x62, 0x32,
+	0xa6, 0x01, 0x0a, 0x05, 0x57, 0x61, 0x69, 0x74, 0x73, 0x12, 0x48, 0x0a, 0x08, 0x57, 0x61, 0x69,
+	0x74, 0x4a, 0x6f, 0x62, 0x73, 0x12, 0x19, 0x2e, 0x73, 0x74, 0x69, 0x6e, 0x74, 0x2e, 0x76, 0x30,
+	0x2e, 0x57, 0x61, 0x69, 0x74, 0x4a, 0x6f, 0x62, 0x73, 0x52, 0x65, 0x71, 0x75, 0x65, 0x73, 0x74,
+	0x1a, 0x1a, 0x2e, 0x73, 0x74, 0x69, 0x6e, 0x74, 0x2e, 0x76, 0x30, 0x2e, 0x57, 0x61, 0x69, 0x74,
+	0x4a, 0x6f, 0x62, 0x73, 0x52, 0x65, 0x73, 0x70, 0x6f, 0x6e, 0x73, 0x65, 0x22, 0x03, 0x90, 0x02,
+	0x01, 0x30, 0x01, 0x12, 0x53, 0x0a, 0x0b, 0x53, 0x74, 0x72, 0x65, 0x61, 0x6d, 0x57, 0x61, 0x69,
+	0x74, 0x73, 0x12, 0x1c, 0x2e, 0x73, 0x74, 0x69, 0x6e, 0x74, 0x2e, 0x76, 0x30, 0x2e, 0x53, 0x74,
+	0x72, 0x65, 0x61, 0x6d, 0x57, 0x61, 0x69, 0x74, 0x73, 0x52, 0x65, 0x71, 0x75, 0x65, 0x73, 0x74,
+	0x1a, 0x1d, 0x2e, 0x73, 0x74, 0x69, 0x6e, 0x74, 0x2e, 0x76, 0x30, 0x2e, 0x53, 0x74, 0x72, 0x65,
+	0x61, 0x6d, 0x57, 0x61, 0x69, 0x74, 0x73, 0x52, 0x65, 0x73, 0x70, 0x6f, 0x6e, 0x73, 0x65, 0x22,
+	0x03, 0x90, 0x02, 0x01, 0x28, 0x01, 0x30, 0x01, 0x42, 0x40, 0x42, 0x0f, 0x57, 0x61, 0x69, 0x74,
+	0x73, 0x4f, 0x75, 0x74, 0x65, 0x72, 0x43, 0x6c, 0x61, 0x73, 0x73, 0x5a, 0x2d, 0x67, 0x69, 0x74,
+	0x68, 0x75, 0x62, 0x2e, 0x63, 0x6f, 0x6d, 0x2f, 0x73, 0x74, 0x69, 0x6e, 0x74, 0x2f, 0x73, 0x74,
+	0x69, 0x6e, 0x74, 0x2f, 0x70, 0x72, 0x6f, 0x74, 0x6f, 0x2f, 0x73, 0x74, 0x69, 0x6e, 0x74, 0x2f,
+	0x76, 0x30, 0x3b, 0x73, 0x74, 0x69, 0x6e, 0x74, 0x76, 0x30, 0x62, 0x06, 0x70, 0x72, 0x6f, 0x74,
+	0x6f, 0x33,
 }
 
 var (
@@ -233,23 +477,32 @@ func file_stint_v0_waits_proto_rawDescGZIP() []byte {
 	return file_stint_v0_waits_proto_rawDescData
 }
 
-var file_stint_v0_waits_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_stint_v0_waits_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_stint_v0_waits_proto_goTypes = []interface{}{
-	(*WaitJobsRequest)(nil),  // 0: stint.v0.WaitJobsRequest
-	(*WaitJobsResponse)(nil), // 1: stint.v0.WaitJobsResponse
-	(*WaitedJob)(nil),        // 2: stint.v0.WaitedJob
-	(*Job)(nil),              // 3: stint.v0.Job
+	(*WaitJobsRequest)(nil),     // 0: stint.v0.WaitJobsRequest
+	(*WaitJobsResponse)(nil),    // 1: stint.v0.WaitJobsResponse
+	(*WaitedJob)(nil),           // 2: stint.v0.WaitedJob
+	(*StreamWaitsRequest)(nil),  // 3: stint.v0.StreamWaitsRequest
+	(*NewWait)(nil),             // 4: stint.v0.NewWait
+	(*StreamWaitsResponse)(nil), // 5: stint.v0.StreamWaitsResponse
+	(*EndedWait)(nil),           // 6: stint.v0.EndedWait
+	(*Job)(nil),                 // 7: stint.v0.Job
 }
 var file_stint_v0_waits_proto_depIdxs = []int32{
 	2, // 0: stint.v0.WaitJobsResponse.jobs:type_name -> stint.v0.WaitedJob
-	3, // 1: stint.v0.WaitedJob.job:type_name -> stint.v0.Job
-	0, // 2: stint.v0.Waits.WaitJobs:input_type -> stint.v0.WaitJobsRequest
-	1, // 3: stint.v0.Waits.WaitJobs:output_type -> stint.v0.WaitJobsResponse
-	3, // [3:4] is the sub-list for method output_type
-	2, // [2:3] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	7, // 1: stint.v0.WaitedJob.job:type_name -> stint.v0.Job
+	4, // 2: stint.v0.StreamWaitsRequest.add:type_name -> stint.v0.NewWait
+	6, // 3: stint.v0.StreamWaitsResponse.waits:type_name -> stint.v0.EndedWait
+	7, // 4: stint.v0.EndedWait.job:type_name -> stint.v0.Job
+	0, // 5: stint.v0.Waits.WaitJobs:input_type -> stint.v0.WaitJobsRequest
+	3, // 6: stint.v0.Waits.StreamWaits:input_type -> stint.v0.StreamWaitsRequest
+	1, // 7: stint.v0.Waits.WaitJobs:output_type -> stint.v0.WaitJobsResponse
+	5, // 8: stint.v0.Waits.StreamWaits:output_type -> stint.v0.StreamWaitsResponse
+	7, // [7:9] is the sub-list for method output_type
+	5, // [5:7] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_stint_v0_waits_proto_init() }
@@ -295,15 +548,64 @@ func file_stint_v0_waits_proto_init() {
 				return nil
 			}
 		}
+		file_stint_v0_waits_proto_msgTypes[3].Exporter = func(v interface{}, i int) interface{} {
+			switch v := v.(*StreamWaitsRequest); i {
+			case 0:
+				return &v.state
+			case 1:
+				return &v.sizeCache
+			case 2:
+				return &v.unknownFields
+			default:
+				return nil
+			}
+		}
+		file_stint_v0_waits_proto_msgTypes[4].Exporter = func(v interface{}, i int) interface{} {
+			switch v := v.(*NewWait); i {
+			case 0:
+				return &v.state
+			case 1:
+				return &v.sizeCache
+			case 2:
+				return &v.unknownFields
+			default:
+				return nil
+			}
+		}
+		file_stint_v0_waits_proto_msgTypes[5].Exporter = func(v interface{}, i int) interface{} {
+			switch v := v.(*StreamWaitsResponse); i {
+			case 0:
+				return &v.state
+			case 1:
+				return &v.sizeCache
+			case 2:
+				return &v.unknownFields
+			default:
+				return nil
+			}
+		}
+		file_stint_v0_waits_proto_msgTypes[6].Exporter = func(v interface{}, i int) interface{} {
+			switch v := v.(*EndedWait); i {
+			case 0:
+				return &v.state
+			case 1:
+				return &v.sizeCache
+			case 2:
+				return &v.unknownFields
+			default:
+				return nil
+			}
+		}
 	}
 	file_stint_v0_waits_proto_msgTypes[2].OneofWrappers = []interface{}{}
+	file_stint_v0_waits_proto_msgTypes[6].OneofWrappers = []interface{}{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: file_stint_v0_waits_proto_rawDesc,
 			NumEnums:      0,
-			NumMessages:   3,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

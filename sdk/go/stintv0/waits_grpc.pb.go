@@ -21,6 +21,9 @@ type WaitsClient interface {
 	// after an error, call any replica again with the ids that are still missing.
 	// POST /api/v0/jobs/wait
 	WaitJobs(ctx context.Context, in *WaitJobsRequest, opts ...grpc.CallOption) (Waits_WaitJobsClient, error)
+	// Like `WaitJobs` with `follow_retries`, for waits that begin and end while the stream is open. It ends when the
+	// client has closed its side and no wait is left. It has no HTTP route.
+	StreamWaits(ctx context.Context, opts ...grpc.CallOption) (Waits_StreamWaitsClient, error)
 }
 
 type waitsClient struct {
@@ -63,6 +66,37 @@ func (x *waitsWaitJobsClient) Recv() (*WaitJobsResponse, error) {
 	return m, nil
 }
 
+func (c *waitsClient) StreamWaits(ctx context.Context, opts ...grpc.CallOption) (Waits_StreamWaitsClient, error) {
+	stream, err := c.cc.NewStream(ctx, &_Waits_serviceDesc.Streams[1], "/stint.v0.Waits/StreamWaits", opts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &waitsStreamWaitsClient{stream}
+	return x, nil
+}
+
+type Waits_StreamWaitsClient interface {
+	Send(*StreamWaitsRequest) error
+	Recv() (*StreamWaitsResponse, error)
+	grpc.ClientStream
+}
+
+type waitsStreamWaitsClient struct {
+	grpc.ClientStream
+}
+
+func (x *waitsStreamWaitsClient) Send(m *StreamWaitsRequest) error {
+	return x.ClientStream.SendMsg(m)
+}
+
+func (x *waitsStreamWaitsClient) Recv() (*StreamWaitsResponse, error) {
+	m := new(StreamWaitsResponse)
+	if err := x.ClientStream.RecvMsg(m); err != nil {
+		return nil, err
+	}
+	return m, nil
+}
+
 // WaitsServer is the server API for Waits service.
 // All implementations must embed UnimplementedWaitsServer
 // for forward compatibility
@@ -71,6 +105,9 @@ type WaitsServer interface {
 	// after an error, call any replica again with the ids that are still missing.
 	// POST /api/v0/jobs/wait
 	WaitJobs(*WaitJobsRequest, Waits_WaitJobsServer) error
+	// Like `WaitJobs` with `follow_retries`, for waits that begin and end while the stream is open. It ends when the
+	// client has closed its side and no wait is left. It has no HTTP route.
+	StreamWaits(Waits_StreamWaitsServer) error
 	mustEmbedUnimplementedWaitsServer()
 }
 
@@ -80,6 +117,9 @@ type UnimplementedWaitsServer struct {
 
 func (UnimplementedWaitsServer) WaitJobs(*WaitJobsRequest, Waits_WaitJobsServer) error {
 	return status.Errorf(codes.Unimplemented, "method WaitJobs not implemented")
+}
+func (UnimplementedWaitsServer) StreamWaits(Waits_StreamWaitsServer) error {
+	return status.Errorf(codes.Unimplemented, "method StreamWaits not implemented")
 }
 func (UnimplementedWaitsServer) mustEmbedUnimplementedWaitsServer() {}
 
@@ -115,6 +155,32 @@ func (x *waitsWaitJobsServer) Send(m *WaitJobsResponse) error {
 	return x.ServerStream.SendMsg(m)
 }
 
+func _Waits_StreamWaits_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(WaitsServer).StreamWaits(&waitsStreamWaitsServer{stream})
+}
+
+type Waits_StreamWaitsServer interface {
+	Send(*StreamWaitsResponse) error
+	Recv() (*StreamWaitsRequest, error)
+	grpc.ServerStream
+}
+
+type waitsStreamWaitsServer struct {
+	grpc.ServerStream
+}
+
+func (x *waitsStreamWaitsServer) Send(m *StreamWaitsResponse) error {
+	return x.ServerStream.SendMsg(m)
+}
+
+func (x *waitsStreamWaitsServer) Recv() (*StreamWaitsRequest, error) {
+	m := new(StreamWaitsRequest)
+	if err := x.ServerStream.RecvMsg(m); err != nil {
+		return nil, err
+	}
+	return m, nil
+}
+
 var _Waits_serviceDesc = grpc.ServiceDesc{
 	ServiceName: "stint.v0.Waits",
 	HandlerType: (*WaitsServer)(nil),
@@ -124,6 +190,12 @@ var _Waits_serviceDesc = grpc.ServiceDesc{
 			StreamName:    "WaitJobs",
 			Handler:       _Waits_WaitJobs_Handler,
 			ServerStreams: true,
+		},
+		{
+			StreamName:    "StreamWaits",
+			Handler:       _Waits_StreamWaits_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
 		},
 	},
 	Metadata: "stint/v0/waits.proto",

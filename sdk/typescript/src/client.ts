@@ -25,7 +25,7 @@ import { Result } from "./result.js";
 import { checkMessage } from "./shape.js";
 import { SharedSubmissions } from "./shared-submissions.js";
 import { SharedWaits } from "./shared-waits.js";
-import { JobRecord, readWaited, type Waited, writeBatch, writeSubmission } from "./wire.js";
+import { JobRecord, readWaited, writeBatch, writeSubmission } from "./wire.js";
 
 export interface JobFilter extends CallOptions, Fields<v0.ListJobsRequest, "start" | "limit" | "after"> {}
 
@@ -181,9 +181,22 @@ export class Client extends Calls {
   async *waitAll(ids: Iterable<string>, options: WaitOptions = {}): AsyncGenerator<v0.WaitedJob> {
     refuseUnknown("wait", options, WAIT_OPTIONS);
     const pending = new Set(ids);
-    for await (const message of this.#waitMessages(pending, options)) {
-      for (const { id, record } of message ?? []) {
-        if (pending.delete(id)) yield create(v0.WaitedJobSchema, { id, job: record?.decode() });
+    const { followRetries = true, signal } = options;
+    const [{ waitJobs }, attempt] = [v0.Waits.method, { signal, timeoutMs: undefined, silence: new Silence() }];
+    for (const failover = this.startFailover(signal); pending.size > 0;) {
+      const some = pending.keys().take(limits.WAIT_IDS_MAX).toArray();
+      const request = toBinary(waitJobs.input, create(waitJobs.input, { ids: some, followRetries }));
+      try {
+        for await (const message of failover.replica.stream(pathOf(waitJobs), request, attempt)) {
+          for (const { key: id, record } of readWaited(message)) {
+            if (pending.delete(id)) yield create(v0.WaitedJobSchema, { id, job: record?.decode() });
+          }
+          failover.reset();
+        }
+      } catch (error) {
+        if (!(error instanceof AttemptFailed || isRefused(error, "TOO_MANY_REQUESTS"))) throw error;
+        await failover.advance(new AttemptFailed(error.message));
+        await sleep(limits.BACKOFF_MIN_MS, signal);
       }
     }
   }
@@ -291,7 +304,7 @@ export class Client extends Calls {
     return response;
   }
 
-  /** Waits for a job, on a shared stream if enough other waits are in progress. */
+  /** Waits for a job, on the shared stream if enough other waits are in progress. */
   async #finished(id: string, options: WaitOptions, isOfBatch = false): Promise<JobRecord> {
     const { followRetries = true, signal } = options;
     signal?.throwIfAborted();
@@ -311,7 +324,7 @@ export class Client extends Calls {
   #sharedWaits(): SharedWaits {
     return this.#waitsByToken.getOrInsertComputed(this.token, (token) => {
       const onIdle = () => this.#waitsByToken.delete(token);
-      return new SharedWaits((pending, signal) => this.#waitMessages(pending, { signal }, true), onIdle);
+      return new SharedWaits((signal, startedAt) => this.startFailover(signal, 0, startedAt), this.timeoutMs, onIdle);
     });
   }
 
@@ -329,31 +342,6 @@ export class Client extends Calls {
       if (record.isFinished) return record;
       // A replica that has too many waiters responds at once.
       await sleep(started + pauseMs - performance.now(), signal);
-    }
-  }
-
-  /** Yields each message for the ids in `pending`, or `undefined` after a failed attempt, until the caller has removed all. */
-  async *#waitMessages(
-    pending: Set<string> | Map<string, unknown>,
-    { followRetries = true, signal }: WaitOptions,
-    isShared = false,
-  ): AsyncGenerator<Waited[] | undefined> {
-    const [{ waitJobs }, attempt] = [v0.Waits.method, { signal, timeoutMs: undefined, silence: new Silence() }];
-    for (const failover = this.startFailover(signal); pending.size > 0;) {
-      const ids = pending.keys().take(limits.WAIT_IDS_MAX).toArray();
-      const request = toBinary(waitJobs.input, create(waitJobs.input, { ids, followRetries }));
-      try {
-        for await (const message of failover.replica.stream(pathOf(waitJobs), request, attempt)) {
-          yield readWaited(message);
-          failover.reset();
-        }
-      } catch (error) {
-        // Waits that share a stream can poll instead.
-        if (!(error instanceof AttemptFailed || (!isShared && isRefused(error, "TOO_MANY_REQUESTS")))) throw error;
-        await failover.advance(new AttemptFailed(error.message));
-        yield undefined;
-        await sleep(limits.BACKOFF_MIN_MS, signal);
-      }
     }
   }
 }

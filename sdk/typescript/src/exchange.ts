@@ -14,6 +14,9 @@ import { RESPONSE_BYTES_MAX, WINDOW_BYTES } from "./limits.js";
 const PREFIX_BYTES = 5;
 const widened = new WeakSet<Http2Session>();
 
+/** One request, or a function that is called when the stream is open, and gets the function that sends one. */
+export type Requests = Uint8Array | ((send: (request: Uint8Array) => void) => void);
+
 export class Exchange {
   /** Whether the replica may have received the request. */
   isSent = false;
@@ -29,7 +32,7 @@ export class Exchange {
   #wake: (() => void) | undefined;
 
   /** Sends the request, unless the call has ended already. */
-  start(stream: ClientHttp2Stream, request: Uint8Array, onData: () => void): void {
+  start(stream: ClientHttp2Stream, requests: Requests, onData: () => void): void {
     this.#stream = stream.on("error", (error) => this.end(error));
     if (this.#end) {
       this.#cancel();
@@ -49,12 +52,9 @@ export class Exchange {
       widened.add(stream.session);
       stream.session.setLocalWindowSize(WINDOW_BYTES);
     }
-    const framed = Buffer.allocUnsafe(PREFIX_BYTES + request.length);
-    framed[0] = 0;
-    framed.writeUInt32BE(request.length, 1);
-    framed.set(request, PREFIX_BYTES);
     this.isSent = true;
-    stream.end(framed);
+    if (typeof requests === "function") requests((request) => stream.writable && stream.write(frame(request)));
+    else stream.end(frame(requests));
   }
 
   /** Returns the next message, or `undefined` after the last one. */
@@ -120,6 +120,14 @@ export class Exchange {
       this.end(error);
     }
   }
+}
+
+function frame(request: Uint8Array): Buffer {
+  const framed = Buffer.allocUnsafe(PREFIX_BYTES + request.length);
+  framed[0] = 0;
+  framed.writeUInt32BE(request.length, 1);
+  framed.set(request, PREFIX_BYTES);
+  return framed;
 }
 
 /** Throws the error of a response, if it has one. */

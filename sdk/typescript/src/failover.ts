@@ -64,9 +64,10 @@ export class Failover {
     if (next) [this.#index, this.#isSearching] = [replicas.indexOf(next), true];
   }
 
-  /** Restarts the timeout, after a stream has worked. */
+  /** Restarts the timeout and the backoff, after a stream has worked. */
   reset(): void {
     this.#started = performance.now();
+    this.#pauseMs = BACKOFF_MIN_MS;
     this.#failures.clear();
   }
 

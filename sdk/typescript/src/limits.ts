@@ -43,10 +43,8 @@ export const DISTANCE_CHECK_CALLS = 32;
 export const SHARED_JOBS_MAX = 1000;
 export const SHARED_BYTES_MAX = 1 << 20;
 export const SHARED_REQUEST_BYTES_MAX = 64 << 10;
-/** The streams of shared waits from which a new one takes over others. */
-export const STREAMS_MAX = 16;
-/** How long such a stream keeps an id that no caller waits for any more. Dropping it means sending all others again. */
-export const ABANDONED_MS = 1_000;
+/** The waits that one message of their stream may add or remove. */
+export const WAIT_CHANGES_MAX = 1000;
 /** The bytes that a replica may send ahead. HTTP/2's default of 64 KiB costs a round trip for a few large jobs. */
 export const WINDOW_BYTES = 1 << 20;
 /** The largest response. The declarations of a large cluster arrive in one message. */

@@ -5,7 +5,7 @@ import { connect as connectTls } from "node:tls";
 import { Http2SessionManager } from "@connectrpc/connect-node";
 import { onAbort } from "./aborts.js";
 import { StintError } from "./errors.js";
-import { Exchange } from "./exchange.js";
+import { Exchange, type Requests } from "./exchange.js";
 import { AttemptFailed, classify, nodeCode } from "./failure.js";
 import * as limits from "./limits.js";
 import type { Silence } from "./patience.js";
@@ -79,7 +79,7 @@ export class Replica {
     }
   }
 
-  async *stream(path: string, request: Uint8Array, attempt: Attempt): AsyncGenerator<Uint8Array> {
+  async *stream(path: string, request: Requests, attempt: Attempt): AsyncGenerator<Uint8Array> {
     const { signal, silence } = attempt;
     signal?.throwIfAborted();
     const [connection, exchange] = [this.#acquire(true), new Exchange()];
@@ -120,7 +120,7 @@ export class Replica {
     for (const { abort } of this.#connections) abort();
   }
 
-  #start(connection: Connection, exchange: Exchange, path: string, request: Uint8Array, attempt: Attempt): void {
+  #start(connection: Connection, exchange: Exchange, path: string, request: Requests, attempt: Attempt): void {
     const { session } = connection;
     // Node.js would drop the brackets of an IPv6 address from the authority, which makes it invalid.
     const headers: Record<string, string> = {

@@ -1,132 +1,105 @@
-/**
- * Joins concurrent waits into a few streams.
- *
- * A stream's ids are fixed, so the waits that arrive while one opens get the next one. Beyond `STREAMS_MAX`, that also
- * takes over the streams that are not much larger than itself, so an id is sent again only when its stream has grown.
- */
+/** Joins concurrent waits into one stream, which is open for as long as there are any. */
 
 import { onAbort } from "./aborts.js";
 import { UnreachableError } from "./errors.js";
-import { ABANDONED_MS, STREAMS_MAX, WAIT_IDS_MAX } from "./limits.js";
-import type { JobRecord, Waited } from "./wire.js";
+import type { Failover } from "./failover.js";
+import { AttemptFailed } from "./failure.js";
+import { BACKOFF_MIN_MS, WAIT_CHANGES_MAX } from "./limits.js";
+import { Silence } from "./patience.js";
+import { type JobRecord, readEndedWaits, writeWaitChanges } from "./wire.js";
 
-/** Yields each message for the ids in `pending`, or `undefined` after a failed attempt, until the caller has removed all. */
-type OpenStream = (pending: Map<string, unknown>, signal: AbortSignal) => AsyncGenerator<Waited[] | undefined>;
+const PATH = "/stint.v0.Waits/StreamWaits";
 
 interface Waiter extends Omit<PromiseWithResolvers<JobRecord | undefined>, "promise"> {
-  group: Group;
+  id: string;
+  since: number;
 }
 
-/** The waits of one stream. */
-class Group {
-  readonly waiters = new Map<string, Waiter[]>();
-  readonly controller = new AbortController();
-  /** Whether its last attempt has answered. Taking over another stream would restart that one's timeout. */
-  isHealthy = false;
-  /** When a caller first gave up on an id that the stream still waits for. */
-  abandonedAt: number | undefined;
-
-  add(id: string, waiter: Waiter): void {
-    waiter.group = this;
-    this.waiters.getOrInsert(id, []).push(waiter);
-  }
-
-  remove(id: string, waiter: Waiter): void {
-    const others = this.waiters.get(id)?.filter((each) => each !== waiter) ?? [];
-    if (others.length > 0) this.waiters.set(id, others);
-    else if (this.waiters.delete(id)) this.abandonedAt ??= performance.now();
-    if (this.waiters.size === 0) this.controller.abort(null);
-  }
-
-  /** Ends the stream, and gives its waits to another group. */
-  moveTo(other: Group): void {
-    for (const [id, all] of this.waiters) for (const waiter of all) other.add(id, waiter);
-    this.waiters.clear();
-    this.controller.abort(null);
-  }
-}
-
-/** The waits that have the same token. */
+/** The waits that have the same token. It must not be used after it has called `onIdle`. */
 export class SharedWaits {
-  readonly #queued: Group[] = [];
-  readonly #open = new Set<Group>();
-  /** The group whose stream has yet to answer or fail. */
-  #opening: Group | undefined;
+  readonly #waiters = new Map<number, Waiter>();
+  readonly #controller = new AbortController();
+  #count = 0;
+  /** The numbers of the waits that have begun or were given up since the last request. */
+  #changed: number[] = [];
+  #send: ((request: Uint8Array) => void) | undefined;
 
   constructor(
-    private readonly openStream: OpenStream,
+    private readonly startFailover: (signal: AbortSignal, startedAt: number) => Failover,
+    private readonly timeoutMs: number,
     private readonly onIdle: () => void,
   ) {}
 
   /** Returns the last try of a job, or `undefined` if the caller must make its own request to get its own error. */
   wait(id: string, signal: AbortSignal | undefined): Promise<JobRecord | undefined> {
     const { promise, resolve, reject } = Promise.withResolvers<JobRecord | undefined>();
-    const waiter: Waiter = { group: this.#groupWithSpace(1), resolve, reject };
-    waiter.group.add(id, waiter);
+    const number = ++this.#count;
+    this.#waiters.set(number, { id, since: performance.now(), resolve, reject });
+    this.#onChange(number);
+    if (number === 1) void this.#run();
     const stopWatching = onAbort(signal, () => {
-      waiter.group.remove(id, waiter);
-      reject(signal?.reason);
+      this.#take(number)?.reject(signal?.reason);
+      this.#onChange(number);
     });
     return stopWatching ? promise.finally(stopWatching) : promise;
   }
 
-  #groupWithSpace(ids: number): Group {
-    const last = this.#queued.at(-1);
-    if (last && !last.controller.signal.aborted && last.waiters.size + ids <= WAIT_IDS_MAX) return last;
-    const group = new Group();
-    this.#queued.push(group);
+  #take(number: number): Waiter | undefined {
+    const waiter = this.#waiters.get(number);
+    if (this.#waiters.delete(number) && this.#waiters.size === 0) {
+      this.#controller.abort(null);
+      this.onIdle();
+    }
+    return waiter;
+  }
+
+  #onChange(number: number): void {
     // The callers that have resumed together get their turn first.
-    void Promise.resolve().then(() => this.#openNext());
-    return group;
+    if (this.#send && this.#changed.push(number) === 1) void Promise.resolve().then(() => this.#flush());
   }
 
-  #openNext(): void {
-    const group = this.#opening ? undefined : this.#queued.shift();
-    if (!group) return;
-    if (this.#open.size >= STREAMS_MAX) this.#takeOver(group);
-    this.#opening = group;
-    this.#open.add(group);
-    void this.#read(group);
-  }
-
-  #takeOver(group: Group): void {
-    const healthy = [...this.#open].filter(({ isHealthy }) => isHealthy);
-    for (const other of healthy.sort((a, b) => a.waiters.size - b.waiters.size)) {
-      const [own, more] = [group.waiters.size, other.waiters.size];
-      if (more > 2 * own || own + more > WAIT_IDS_MAX) return;
-      other.moveTo(group);
+  #flush(): void {
+    while (this.#changed.length > 0) {
+      this.#send?.(writeWaitChanges(this.#changed.splice(0, WAIT_CHANGES_MAX), this.#waiters));
     }
   }
 
-  async #read(group: Group): Promise<void> {
-    const { waiters, controller } = group;
-    try {
-      for await (const message of this.openStream(waiters, controller.signal)) {
-        group.isHealthy = message !== undefined;
-        for (const { id, record } of message ?? []) {
-          for (const { resolve } of waiters.get(id) ?? []) resolve(record);
-          waiters.delete(id);
+  async #run(): Promise<void> {
+    // Each round has the timeout of the oldest wait that is left, which starts again with every message.
+    for (let { since } of this.#waiters.values()) {
+      try {
+        await this.#read(this.startFailover(this.#controller.signal, since), () => {
+          since = performance.now();
+        });
+      } catch (error) {
+        const overdue = Math.max(since, performance.now() - this.timeoutMs) + BACKOFF_MIN_MS;
+        for (const [number, waiter] of this.#waiters) {
+          if (!(error instanceof UnreachableError)) this.#take(number)?.resolve(undefined);
+          else if (waiter.since <= overdue) this.#take(number)?.reject(error);
         }
-        // A job lends its place for as long as a stream has the id of a job that it has waited for.
-        const isStale = performance.now() > (group.abandonedAt ?? Infinity) + ABANDONED_MS;
-        if (message && isStale && waiters.size > 0) group.moveTo(this.#groupWithSpace(waiters.size));
-        if (waiters.size === 0) break;
-        this.#onOpened(group);
-      }
-    } catch (error) {
-      for (const { resolve, reject } of [...waiters.values()].flat()) {
-        if (error instanceof UnreachableError) reject(error);
-        else resolve(undefined);
       }
     }
-    this.#open.delete(group);
-    this.#onOpened(group);
-    if (this.#open.size + this.#queued.length === 0) this.onIdle();
   }
 
-  #onOpened(group: Group): void {
-    if (this.#opening !== group) return;
-    this.#opening = undefined;
-    this.#openNext();
+  async #read(failover: Failover, onMessage: () => void): Promise<void> {
+    const attempt = { signal: this.#controller.signal, timeoutMs: undefined, silence: new Silence() };
+    const onOpen = (send: (request: Uint8Array) => void) => {
+      [this.#send, this.#changed] = [send, [...this.#waiters.keys()]];
+      this.#flush();
+    };
+    for (;;) {
+      try {
+        for await (const message of failover.replica.stream(PATH, onOpen, attempt)) {
+          for (const { key, record } of readEndedWaits(message)) this.#take(key)?.resolve(record);
+          if (this.#waiters.size === 0) return;
+          failover.reset();
+          onMessage();
+        }
+        throw new AttemptFailed("the stream has ended early");
+      } catch (error) {
+        if (!(error instanceof AttemptFailed)) throw error;
+        await failover.advance(error);
+      }
+    }
   }
 }

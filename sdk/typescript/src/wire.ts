@@ -11,11 +11,13 @@ import { isEncoded, parameterEntries, parameterText } from "./encoding.js";
 import * as v0 from "./gen/index.js";
 import type { JobParameters } from "./requests.js";
 
-const { LengthDelimited } = WireType;
+const { LengthDelimited, Varint } = WireType;
 const SUBMISSION = v0.SubmitJobRequestSchema.field;
 const BATCH = v0.SubmitJobsRequestSchema.field;
 const JOB = v0.JobSchema.field;
 const WAITED = v0.WaitedJobSchema.field;
+const CHANGES = v0.StreamWaitsRequestSchema.field;
+const NEW_WAIT = v0.NewWaitSchema.field;
 const NOTHING = new Uint8Array();
 
 /** The parts of a `SubmitJobRequest`. */
@@ -67,25 +69,49 @@ export class JobRecord {
   }
 }
 
-/** A `WaitedJob`. */
-export interface Waited {
-  id: string;
+/** A `WaitedJob` with its id, or an `EndedWait` with its number. */
+export interface Waited<Key> {
+  key: Key;
   record: JobRecord | undefined;
 }
 
+/** Encodes a `StreamWaitsRequest` that adds those of the numbers that are open, and removes the others. */
+export function writeWaitChanges(numbers: number[], open: ReadonlyMap<number, { id: string }>): Uint8Array {
+  const writer = new BinaryWriter();
+  for (const number of numbers) {
+    const wait = open.get(number);
+    if (wait) {
+      writer.tag(CHANGES.add.number, LengthDelimited).fork().tag(NEW_WAIT.number.number, Varint).uint64(number);
+      writeText(writer, NEW_WAIT.id, wait.id).join();
+    } else {
+      writer.tag(CHANGES.remove.number, Varint).uint64(number);
+    }
+  }
+  return writer.finish();
+}
+
 /** Reads a `WaitJobsResponse`. */
-export function readWaited(message: Uint8Array): Waited[] {
-  const all: Waited[] = [];
+export function readWaited(message: Uint8Array): Waited<string>[] {
+  return readOutcomes(message, "", (reader) => reader.string());
+}
+
+/** Reads a `StreamWaitsResponse`, which has the same field numbers. */
+export function readEndedWaits(message: Uint8Array): Waited<number>[] {
+  return readOutcomes(message, 0, (reader) => Number(reader.uint64()));
+}
+
+function readOutcomes<Key>(message: Uint8Array, key: Key, readKey: (reader: BinaryReader) => Key): Waited<Key>[] {
+  const all: Waited<Key>[] = [];
   for (const reader = new BinaryReader(message); reader.pos < reader.len;) {
     const [number, type] = reader.tag();
     if (number !== v0.WaitJobsResponseSchema.field.jobs.number) {
       reader.skip(type);
       continue;
     }
-    const waited: Waited = { id: "", record: undefined };
+    const waited: Waited<Key> = { key, record: undefined };
     for (const end = reader.uint32() + reader.pos; reader.pos < end;) {
       const [number, type] = reader.tag();
-      if (number === WAITED.id.number) waited.id = reader.string();
+      if (number === WAITED.id.number) waited.key = readKey(reader);
       else if (number === WAITED.job.number) waited.record = new JobRecord(reader.bytes());
       else reader.skip(type);
     }

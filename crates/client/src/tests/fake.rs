@@ -299,6 +299,14 @@ impl Jobs for Service {
 #[tonic::async_trait]
 impl Waits for Service {
     type WaitJobsStream = futures_util::stream::Empty<Result<v0::WaitJobsResponse, Status>>;
+    type StreamWaitsStream = futures_util::stream::Empty<Result<v0::StreamWaitsResponse, Status>>;
+
+    async fn stream_waits(
+        &self,
+        _: Request<tonic::Streaming<v0::StreamWaitsRequest>>,
+    ) -> Reply<Self::StreamWaitsStream> {
+        Err(Status::unimplemented("this client does not share waits"))
+    }
 
     async fn wait_jobs(&self, _: Request<v0::WaitJobsRequest>) -> Reply<Self::WaitJobsStream> {
         let details = ErrorDetails::with_error_info("TOO_MANY_REQUESTS", "stint", HashMap::new());

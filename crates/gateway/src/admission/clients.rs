@@ -112,7 +112,8 @@ impl Clients {
         self.charge(client, limits::FOLLOW_COST, now)
     }
 
-    fn charge(&self, client: &Client, count: u32, now: Instant) -> Result<(), ApiError> {
+    /// Charges an admitted client for `count` more requests.
+    pub(crate) fn charge(&self, client: &Client, count: u32, now: Instant) -> Result<(), ApiError> {
         let mut table = self.table.lock();
         // An untracked client has made no recent requests.
         let Some(record) = table.known.get_mut(client) else { return Ok(()) };

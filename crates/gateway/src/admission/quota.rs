@@ -50,7 +50,7 @@ impl Quota {
         self.take_many(client, 1)
     }
 
-    /// Takes `count` permits, which must be at least one, or none at all.
+    /// Takes `count` permits, or none at all.
     pub(crate) fn take_many(
         self: &Arc<Self>,
         client: Client,

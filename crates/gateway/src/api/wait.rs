@@ -1,9 +1,12 @@
-//! Waits for jobs to finish: for one in `GetJob` and `SubmitJob`, and for many in `WaitJobs`.
+//! Waits for jobs to finish: for one in `GetJob` and `SubmitJob`, and for many in `WaitJobs` and `StreamWaits`.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::StreamExt;
+use futures_util::future::OptionFuture;
+use futures_util::stream::BoxStream;
 use stint_consensus::Error;
 use stint_core::{Job, JobId, JobResult};
 use tokio::sync::mpsc;
@@ -30,9 +33,10 @@ pub(crate) struct Awaited {
     /// The job, or its latest known retry. `None` if the caller is to be told that it does not exist.
     pub(crate) job: Option<JobId>,
     retries_followed: usize,
-    is_reported: bool,
     /// Set while a run waits for the job.
     by_run: Option<OpenWait>,
+    /// The part of the quota that an added id holds. The ids of a single request share one permit.
+    permit: Option<QuotaPermit>,
 }
 
 impl Awaited {
@@ -45,23 +49,36 @@ impl Awaited {
         let mut seen = BTreeSet::new();
         let distinct = ids.iter().enumerate().filter(|(_, text)| seen.insert(text.as_str()));
         let parsed = distinct.map(|(index, text)| {
-            let id = parse::uuid(text).filter(|_| text.len() <= ID_BYTES_MAX).ok_or_else(|| {
+            let id = full_id(text).ok_or_else(|| {
                 ApiError::field(format!("ids[{index}]"), "a full job id", quoted(text))
             })?;
-            Ok(Self::new(text.clone(), JobId::from_bytes(id)))
+            Ok(Self::new(text.clone(), id))
         });
         parsed.collect()
     }
 
-    fn new(text: String, job: JobId) -> Self {
-        Self { text, job: Some(job), retries_followed: 0, is_reported: false, by_run: None }
+    /// Parses an id that is added to an open wait. An invalid one is reported as missing.
+    pub(crate) fn added(text: &str) -> Self {
+        Self::new(String::new(), full_id(text))
     }
+
+    fn new(text: String, job: impl Into<Option<JobId>>) -> Self {
+        Self { text, job: job.into(), retries_followed: 0, by_run: None, permit: None }
+    }
+}
+
+/// The waits to add to a reader, and then those to remove, by their numbers.
+#[derive(Debug, Default)]
+pub(crate) struct WaitChanges {
+    pub(crate) add: Vec<(u64, Awaited)>,
+    pub(crate) remove: Vec<u64>,
 }
 
 /// The outcome for one id.
 #[derive(Debug)]
 pub(crate) struct Waited {
     pub(crate) id: String,
+    pub(crate) position: u64,
     /// `None` if the job does not exist.
     pub(crate) job: Option<JobView>,
 }
@@ -72,12 +89,14 @@ pub(crate) struct WaitReader {
     caller: Caller,
     request: u64,
     follows_retries: bool,
-    awaited: Vec<Awaited>,
-    unreported: usize,
+    /// The ids that have yet to be reported, by their positions.
+    awaited: BTreeMap<u64, Awaited>,
+    /// The client's later changes, until it has sent the last. Their barriers run while the reader waits for signals.
+    changes: Option<BoxStream<'static, Result<WaitChanges, ApiError>>>,
     /// The positions whose jobs have to be read.
-    unread: VecDeque<usize>,
+    unread: VecDeque<u64>,
     signal: Signal,
-    signals: mpsc::UnboundedReceiver<usize>,
+    signals: mpsc::UnboundedReceiver<u64>,
     has_sent: bool,
     _permits: (StreamPermits, QuotaPermit),
 }
@@ -161,6 +180,38 @@ impl Api {
         Ok(reader)
     }
 
+    /// Opens a wait that has no ids until `changes` adds them. They must have passed [`Self::admit_waits`].
+    pub(crate) fn stream_waits(
+        self: &Arc<Self>,
+        caller: &Caller,
+        changes: BoxStream<'static, Result<WaitChanges, ApiError>>,
+    ) -> Result<WaitReader, ApiError> {
+        let mut reader = self.wait_reader(caller, Vec::new(), true)?;
+        reader.changes = Some(changes);
+        // A message shows that this replica is current, so none may precede a barrier.
+        reader.has_sent = true;
+        Ok(reader)
+    }
+
+    /// Admits added ids like a new request, and catches up with the log. Those over a limit are reported as missing.
+    pub(crate) async fn admit_waits(
+        &self,
+        caller: &Caller,
+        added: &mut [(u64, Awaited)],
+    ) -> Result<(), ApiError> {
+        let client = caller.client();
+        let is_within_rate = self.clients.charge(&client, 1, Instant::now()).is_ok();
+        for (_, awaited) in added {
+            awaited.permit = self.awaited.take(client.clone()).ok();
+            if !is_within_rate || awaited.permit.is_none() {
+                awaited.job = None;
+            }
+        }
+        self.barrier().await?;
+        // The barrier may have brought the revocation of the token.
+        self.while_authorized(caller, std::future::ready(Ok(()))).await
+    }
+
     fn wait_reader(
         self: &Arc<Self>,
         caller: &Caller,
@@ -176,14 +227,15 @@ impl Api {
             ))
         })?;
         let (signal, signals) = mpsc::unbounded_channel();
+        let awaited: BTreeMap<_, _> = (0..).zip(awaited).collect();
         Ok(WaitReader {
             api: Arc::clone(self),
             caller: caller.clone(),
             request: self.waiters.new_request(),
             follows_retries,
-            unreported: awaited.len(),
-            unread: (0..awaited.len()).collect(),
+            unread: awaited.keys().copied().collect(),
             awaited,
+            changes: None,
             signal,
             signals,
             has_sent: false,
@@ -195,7 +247,7 @@ impl Api {
 impl WaitReader {
     /// Returns the next finished jobs, or `None` after the last. The first batch and keepalives can be empty.
     pub(crate) async fn next(&mut self) -> Result<Option<Vec<Waited>>, ApiError> {
-        if self.unreported == 0 {
+        if self.is_at_end() {
             return Ok(None);
         }
         let (api, caller) = (Arc::clone(&self.api), self.caller.clone());
@@ -221,7 +273,7 @@ impl WaitReader {
             }
             let batch = self.read_some().await?;
             let is_first = !std::mem::replace(&mut self.has_sent, true);
-            if is_first || !batch.is_empty() {
+            if is_first || !batch.is_empty() || self.is_at_end() {
                 return Ok(batch);
             }
             if !self.unread.is_empty() {
@@ -231,6 +283,10 @@ impl WaitReader {
             tokio::select! {
                 biased;
                 () = stopped(&mut stopping) => return Err(Error::ShuttingDown.into()),
+                Some(changes) = OptionFuture::from(self.changes.as_mut().map(StreamExt::next)) => match changes {
+                    Some(changes) => self.apply(changes?),
+                    None => self.changes = None,
+                },
                 Some(position) = self.signals.recv() => self.unread.push_back(position),
                 () = tokio::time::sleep_until(keepalive_at) => {
                     // A partitioned replica sees no events, and must not claim that the jobs are unfinished.
@@ -241,6 +297,27 @@ impl WaitReader {
         }
     }
 
+    fn is_at_end(&self) -> bool {
+        self.awaited.is_empty() && self.changes.is_none()
+    }
+
+    fn apply(&mut self, changes: WaitChanges) {
+        for (position, awaited) in changes.add {
+            self.remove(position);
+            self.awaited.insert(position, awaited);
+            self.unread.push_back(position);
+        }
+        for position in changes.remove {
+            self.remove(position);
+        }
+    }
+
+    fn remove(&mut self, position: u64) {
+        if let Some(job) = self.awaited.remove(&position).and_then(|awaited| awaited.job) {
+            self.api.waiters.unregister(job, Ticket { request: self.request, position });
+        }
+    }
+
     /// Reads unread jobs until a message is full, and returns those that have finished.
     async fn read_some(&mut self) -> Result<Vec<Waited>, ApiError> {
         let (mut batch, mut bytes) = (Vec::new(), 0);
@@ -248,7 +325,7 @@ impl WaitReader {
             return Ok(batch);
         }
         let _slot = self.api.acquire_call_slot(&self.caller).await?;
-        let id_at = |at: &usize| self.awaited.get(*at).filter(|it| !it.is_reported)?.job;
+        let id_at = |at: &u64| self.awaited.get(at)?.job;
         let ids = self.unread.iter().take(limits::WAIT_STEP).map(id_at).collect();
         let ahead = self.api.replica.read_ahead(ids, limits::WAIT_MESSAGE_BYTES).await;
         for stored in ahead.map_err(ApiError::from_read_error)? {
@@ -266,13 +343,11 @@ impl WaitReader {
     /// Reads one job, unless it is the `stored` one. Returns `None` if it is still awaited, or was reported before.
     async fn read(
         &mut self,
-        position: usize,
+        position: u64,
         stored: Option<Arc<Job>>,
     ) -> Result<Option<Waited>, ApiError> {
         let (api, ticket) = (&self.api, Ticket { request: self.request, position });
-        let Some(awaited) = self.awaited.get_mut(position).filter(|it| !it.is_reported) else {
-            return Ok(None);
-        };
+        let Some(awaited) = self.awaited.get_mut(&position) else { return Ok(None) };
         // An earlier copy of this position may have moved on to a retry.
         let mut job = stored.filter(|job| Some(job.id) == awaited.job);
         if let Some(id) = awaited.job {
@@ -296,24 +371,26 @@ impl WaitReader {
             self.unread.push_back(position);
             return Ok(None);
         }
-        awaited.is_reported = true;
-        self.unreported -= 1;
+        let id = std::mem::take(&mut awaited.text);
+        self.awaited.remove(&position);
         let job = match job {
             Some(job) => Some(api.view_with_result(&self.caller, job).await?),
             None => None,
         };
-        Ok(Some(Waited { id: std::mem::take(&mut awaited.text), job }))
+        Ok(Some(Waited { id, position, job }))
     }
 }
 
 impl Drop for WaitReader {
     fn drop(&mut self) {
-        for (position, awaited) in self.awaited.iter().enumerate() {
-            if let Some(job) = awaited.job.filter(|_| !awaited.is_reported) {
-                self.api.waiters.unregister(job, Ticket { request: self.request, position });
-            }
+        while let Some(&position) = self.awaited.keys().next() {
+            self.remove(position);
         }
     }
+}
+
+fn full_id(text: &str) -> Option<JobId> {
+    parse::uuid(text).filter(|_| text.len() <= ID_BYTES_MAX).map(JobId::from_bytes)
 }
 
 /// Returns the size of the parts of a job that can be large.

@@ -18,12 +18,12 @@ use crate::stopping::stopped;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Ticket {
     pub(super) request: u64,
-    /// The id's position in the request.
-    pub(super) position: usize,
+    /// The id's position in the request, or the number of a wait in `StreamWaits`.
+    pub(super) position: u64,
 }
 
 /// The channel on which a request receives the positions of the jobs that it should read again.
-pub(super) type Signal = mpsc::UnboundedSender<usize>;
+pub(super) type Signal = mpsc::UnboundedSender<u64>;
 
 /// The registry of awaited jobs. Each registration fires once, which bounds the channels.
 #[derive(Debug, Default)]

@@ -5,7 +5,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use prost::Message as _;
 use stint_consensus::Error;
 use stint_proto::v0;
-use tonic::{Request, Status};
+use tonic::{Request, Status, Streaming};
 
 use super::deadline::Deadline;
 use super::heartbeats::Heartbeats;
@@ -176,6 +176,21 @@ pub(super) async fn wait_jobs(
     Ok(heartbeats.add_to(Box::pin(stream::try_unfold(reader, move |mut reader| async move {
         let batch = until(deadline, reader.next()).await?;
         Ok::<_, Status>(batch.map(|batch| (shape::waited(batch), reader)))
+    }))))
+}
+
+pub(super) async fn stream_waits(
+    call: &Call,
+    request: Request<Streaming<v0::StreamWaitsRequest>>,
+) -> Result<Messages<v0::StreamWaitsResponse>> {
+    let deadline = request.extensions().get::<Deadline>().copied();
+    let heartbeats = Heartbeats::of(call, &request);
+    let invalid =
+        |status: Status| ApiError::field("message", "a StreamWaitsRequest", status.message());
+    let reader = call.stream_waits(request.into_inner().map_err(invalid).boxed()).await?;
+    Ok(heartbeats.add_to(Box::pin(stream::try_unfold(reader, move |mut reader| async move {
+        let batch = until(deadline, reader.next()).await?;
+        Ok::<_, Status>(batch.map(|batch| (shape::ended_waits(&batch), reader)))
     }))))
 }
 

@@ -28,7 +28,7 @@ struct BufferedBody {
     _slot: Slot,
 }
 
-/// Begins the call of an operation, buffers its single request message and passes it to the router.
+/// Begins the call of an operation, buffers its request message if it has only one, and passes it to the router.
 pub(crate) async fn forward(
     api: &Arc<Api>,
     caller: Caller,
@@ -39,6 +39,11 @@ pub(crate) async fn forward(
     let call = Call::begin(Arc::clone(api), caller, operation).await?;
     let may_be_compressed = may_be_compressed(request.headers());
     let (mut head, body) = request.into_parts();
+    if head.uri.path() == Operation::STREAM_WAITS_PATH {
+        head.extensions.insert(call);
+        let Ok(response) = router.call(Request::from_parts(head, body)).await;
+        return Ok(response);
+    }
     let max = if operation == Operation::Declare {
         limits::DECLARATIONS_BYTES_MAX
     } else {

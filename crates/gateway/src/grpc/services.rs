@@ -13,17 +13,17 @@ pub(super) struct Service;
 /// Implements service traits. A method calls the handler of the same name or, with `= adapters`, the function of the
 /// same name in that module. [`stint_proto::service`] explains the nested function.
 macro_rules! services {
-    ($($module:ident::$service:ident $(, $stream:ident = $item:ident)? {
-        $($method:ident($request:ident) -> $reply:ty $(= $adapters:ident)?;)*
+    ($($module:ident::$service:ident $(, $stream:ident = $item:ident)* {
+        $($method:ident($request:ident $(in $many:ident)?) -> $reply:ty $(= $adapters:ident)?;)*
     })*) => {$(
         impl v0::$module::$service for Service {
-            $(type $stream = Messages<v0::$item>;)?
-            $(fn $method<'a, 'b>(&'a self, request: Request<v0::$request>) -> Answer<'b, $reply>
+            $(type $stream = Messages<v0::$item>;)*
+            $(fn $method<'a, 'b>(&'a self, request: Request<input!($request $(, $many)?)>) -> Answer<'b, $reply>
             where
                 'a: 'b,
                 Self: 'b,
             {
-                fn answer(mut request: Request<v0::$request>) -> Answer<'static, $reply> {
+                fn answer(mut request: Request<input!($request $(, $many)?)>) -> Answer<'static, $reply> {
                     Box::pin(async move {
                         let mut call = take_call(&mut request)?;
                         call.answer_by = request.extensions().get().and_then(super::deadline::Deadline::answer_by);
@@ -34,6 +34,11 @@ macro_rules! services {
             })*
         }
     )*};
+}
+
+macro_rules! input {
+    ($request:ident) => { v0::$request };
+    ($request:ident, $many:ident) => { tonic::$many<v0::$request> };
 }
 
 macro_rules! handle {
@@ -63,8 +68,9 @@ services! {
         list_failures(ListFailuresRequest) -> v0::ListFailuresResponse;
         dismiss_job(DismissJobRequest) -> v0::DismissJobResponse;
     }
-    waits_server::Waits, WaitJobsStream = WaitJobsResponse {
+    waits_server::Waits, WaitJobsStream = WaitJobsResponse, StreamWaitsStream = StreamWaitsResponse {
         wait_jobs(WaitJobsRequest) -> Messages<v0::WaitJobsResponse> = adapters;
+        stream_waits(StreamWaitsRequest in Streaming) -> Messages<v0::StreamWaitsResponse> = adapters;
     }
     workflows_server::Workflows {
         get_run(GetRunRequest) -> v0::Run;

@@ -233,8 +233,8 @@ impl Frontend {
         }
         let deadline =
             Deadline::from_headers(request.headers()).filter(|_| protocol == Protocol::Grpc);
-        let is_streaming =
-            protocol == Protocol::Grpc && request.uri().path() == workers::STREAM_PATH;
+        let is_streaming = protocol == Protocol::Grpc
+            && [workers::STREAM_PATH, Operation::STREAM_WAITS_PATH].contains(&request.uri().path());
         let mut request = request.map(|incoming| {
             if is_streaming {
                 return Body::new(incoming);
@@ -330,9 +330,9 @@ impl Frontend {
                     Protocol::Http => self.http.clone(),
                     Protocol::Grpc => self.grpc.clone(),
                 };
-                // Only API operations are buffered. Reflection has a streaming request.
-                let unary_operation = Operation::of_grpc(request.uri().path());
-                match (caller, unary_operation.filter(|_| protocol == Protocol::Grpc)) {
+                // Reflection and health checks are no operations.
+                let operation = Operation::of_grpc(request.uri().path());
+                match (caller, operation.filter(|_| protocol == Protocol::Grpc)) {
                     (Some(caller), Some(operation)) => {
                         let response =
                             grpc::forward(&self.api, caller, operation, request, router).await;

@@ -21,6 +21,7 @@ fn every_grpc_method_has_one_operation() {
     let table: Vec<_> = Operation::ALL
         .into_iter()
         .map(Operation::grpc)
+        .chain(Operation::STREAM_WAITS_PATH.trim_start_matches('/').split_once('/'))
         .map(|(service, method)| (service.to_owned(), method.to_owned()))
         .collect();
     assert_eq!(table.iter().cloned().collect::<BTreeSet<_>>(), declared);

@@ -3,15 +3,17 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
-use stint_core::{Command, JobId};
+use stint_core::{Command, JobId, Role, TokenId};
 use stint_gateway::Config;
 use stint_proto::v0;
 use stint_proto::v0::jobs_client::JobsClient;
 use stint_proto::v0::waits_client::WaitsClient;
 use stint_test_replicas::propose;
 use tokio::io::AsyncWriteExt as _;
-use tonic::{Code, Streaming};
+use tokio::sync::mpsc;
+use tonic::{Code, Request, Status, Streaming};
 
+use crate::access::{bearer, create_token};
 use crate::grpc::channel;
 use crate::harness::{HttpResponse, TestCluster, with_timeout};
 
@@ -207,4 +209,106 @@ async fn shutdown_ends_a_stream_with_an_error() {
     let error = with_timeout("the end", messages.message()).await.unwrap_err();
     assert_eq!(error.code(), Code::Unavailable, "{error:?}");
     cluster.replica.shutdown().await.unwrap();
+}
+
+/// A call of `StreamWaits`.
+struct Shared {
+    requests: Option<mpsc::UnboundedSender<v0::StreamWaitsRequest>>,
+    responses: Streaming<v0::StreamWaitsResponse>,
+}
+
+impl Shared {
+    async fn open(cluster: &TestCluster, authorization: Option<&str>) -> Result<Self, Status> {
+        let (requests, mut sent) = mpsc::unbounded_channel();
+        let mut request = Request::new(futures_util::stream::poll_fn(move |cx| sent.poll_recv(cx)));
+        if let Some(value) = authorization {
+            request.metadata_mut().insert("authorization", value.parse().expect("a header"));
+        }
+        let response = WaitsClient::new(channel(cluster).await).stream_waits(request).await?;
+        Ok(Self { requests: Some(requests), responses: response.into_inner() })
+    }
+
+    fn send(&self, add: &[(u64, &str)], remove: &[u64]) {
+        let add =
+            add.iter().map(|&(number, id)| v0::NewWait { number, id: id.to_owned() }).collect();
+        let request = v0::StreamWaitsRequest { add, remove: remove.to_vec() };
+        // If the replica has ended the stream, `ended` returns the reason.
+        let _sent = self.requests.as_ref().expect("an open stream").send(request);
+    }
+
+    /// Returns `NUMBER STATUS` for the next `count` waits that end, or for fewer if the stream does.
+    async fn ended(&mut self, count: usize) -> Result<Vec<String>, Status> {
+        let mut all = Vec::new();
+        while all.len() < count
+            && let Some(message) = with_timeout("a message", self.responses.message()).await?
+        {
+            for v0::EndedWait { number, job } in message.waits {
+                all.push(format!("{number} {}", job.map_or("missing".into(), |job| job.status)));
+            }
+        }
+        Ok(all)
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn shared_stream_reports_the_open_waits() {
+    let mut cluster = TestCluster::start().await;
+    let worker = cluster.register_worker(&[]).await;
+    let (dropped, kept) = (cluster.submit(SAY).await, cluster.submit(SAY).await);
+    let (kept_id, dropped_id) = (kept.to_string(), dropped.to_string());
+    let mut shared = Shared::open(&cluster, None).await.unwrap();
+    shared.send(&[(1, &kept_id), (2, &dropped_id), (3, "1fcf4c0f"), (4, UNKNOWN)], &[]);
+    assert_eq!(shared.ended(2).await.unwrap(), ["3 missing", "4 missing"]);
+    shared.send(&[(5, &kept_id), (6, UNKNOWN)], &[2, 99]);
+    assert_eq!(shared.ended(1).await.unwrap(), ["6 missing"]);
+    worker.run(&cluster.replica, dropped, &["one"], 0).await;
+    shared.requests = None;
+    worker.run(&cluster.replica, kept, &["one"], 0).await;
+    assert_eq!(shared.ended(usize::MAX).await.unwrap(), ["1 done", "5 done"]);
+
+    let mut idle = Shared::open(&cluster, None).await.unwrap();
+    cluster.shut_down().await;
+    assert_eq!(idle.ended(1).await.unwrap_err().code(), Code::Unavailable);
+    cluster.replica.shutdown().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn shared_stream_limits_each_message() {
+    let cluster = TestCluster::start().await;
+    let long = "0".repeat(64 * 1024);
+    for add in [vec![(1, UNKNOWN); 1_001], vec![(1, long.as_str())]] {
+        let mut shared = Shared::open(&cluster, None).await.unwrap();
+        shared.send(&add, &[]);
+        assert_eq!(shared.ended(1).await.unwrap_err().code(), Code::InvalidArgument);
+    }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn shared_stream_authorizes_each_added_id() {
+    let (cluster, admin) = TestCluster::closed().await;
+    let worker = cluster.register_worker(&[]).await;
+    let admin = bearer(&admin);
+    let text = async |path: &str, token: &str, body: &str, field: &str| {
+        let response = cluster.request_as("POST", &format!("/api/v0/{path}"), token, body).await;
+        response.json()[field].as_str().unwrap_or_else(|| panic!("{response:?}")).to_owned()
+    };
+    let bob = text("tokens", &admin, r#"{"user":"bob","actions":["say"]}"#, "secret").await;
+    let bob = format!("Bearer {bob}");
+    let (own, other) = (text("jobs", &bob, SAY, "id").await, text("jobs", &admin, SAY, "id").await);
+    for id in [&own, &other] {
+        worker.run(&cluster.replica, id.parse().unwrap(), &["one"], 0).await;
+    }
+    let refused = Shared::open(&cluster, None).await.err().unwrap();
+    assert_eq!(refused.code(), Code::Unauthenticated);
+    let mut limited = Shared::open(&cluster, Some(&bob)).await.unwrap();
+    limited.send(&[(1, &other), (2, &own)], &[]);
+    assert_eq!(limited.ended(2).await.unwrap(), ["1 missing", "2 done"]);
+
+    let ann = create_token(&cluster, "ann", Role::Viewer, None).await;
+    let mut revoked = Shared::open(&cluster, Some(&bearer(&ann))).await.unwrap();
+    propose(&cluster.replica, Command::RevokeToken { id: TokenId::of(ann.hash()) }).await;
+    revoked.send(&[(1, &own)], &[]);
+    assert_eq!(revoked.ended(1).await.unwrap_err().code(), Code::Unauthenticated);
+    cluster.stop().await;
 }

@@ -2,10 +2,13 @@
 
 import asyncio
 import math
+import queue
 import threading
 import time
+from collections.abc import Callable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, Generic, TypeVar
 
 import grpc
 
@@ -13,6 +16,8 @@ from . import _limits as limits
 from . import errors
 from ._failure import AttemptFailed, classify
 from ._settings import Replica
+
+Item = TypeVar("Item")
 
 
 @dataclass
@@ -40,6 +45,39 @@ class Attempt:
             return False
         error = self.error()
         return not isinstance(error, AttemptFailed | errors.TooManyRequests)
+
+
+class Requests(Generic[Item]):
+    """The client's side of a two-way stream. The items that are put while a request is sent share the next one."""
+
+    def __init__(self, encode: Callable[[list[Item]], bytes], items_max: int, *, is_blocking: bool) -> None:
+        self._encode, self._items_max, self._is_closed = encode, items_max, False
+        self._items: Any = queue.SimpleQueue() if is_blocking else asyncio.Queue()
+
+    def put(self, item: Item) -> None:
+        if not self._is_closed:
+            self._items.put_nowait(item)
+
+    def close(self) -> None:
+        self._is_closed = True
+        self._items.put_nowait(None)
+
+    def __iter__(self) -> Iterator[bytes]:
+        while first := self._items.get():
+            yield self._join(first)
+
+    async def write_to(self, call: Any) -> None:
+        # The reader reports a failure. Given an iterator, grpcio would log a warning too.
+        with suppress(grpc.RpcError, asyncio.InvalidStateError):
+            while first := await self._items.get():
+                await call.write(self._join(first))
+            await call.done_writing()
+
+    def _join(self, first: Item) -> bytes:
+        items = [first, *(self._items.get_nowait() for _ in range(min(self._items.qsize(), self._items_max - 1)))]
+        if not items[-1]:
+            self.close()
+        return self._encode([item for item in items if item])
 
 
 class Reader:

@@ -24,11 +24,10 @@ from ._frameworks import uses_django
 from ._refusals import check_batch, check_submission, invalid, refusal
 from ._result import job_failed
 from ._settings import missing_submits
-from ._shared_waits import Outcome
 from ._signature import Signature, variables_of
 from ._submission import Submission, batch, submission
 from ._values import set_variables
-from ._waits import Deadline
+from ._waits import Deadline, Outcome
 
 
 @dataclass(frozen=True)

@@ -53,10 +53,8 @@ DISTANCE_CHECK_CALLS = 32
 SHARED_JOBS_MAX = 1000
 SHARED_BYTES_MAX = 1 << 20
 SHARED_REQUEST_BYTES_MAX = 64 << 10
-# The streams of shared waits from which a new one takes over others.
-STREAMS_MAX = 16
-# How long such a stream keeps an id that no caller waits for any more. Dropping it means sending all others again.
-ABANDONED = 1.0
+# The waits that one message of their stream may add or remove.
+WAIT_CHANGES_MAX = 1000
 # The number of ids in one wait stream, which is the API's limit.
 WAIT_IDS_MAX = 10_000
 # The size of the environment variable that carries an argument, which is Linux's limit.

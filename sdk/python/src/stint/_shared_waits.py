@@ -1,163 +1,130 @@
-"""Joins concurrent waits into a few streams.
+"""Joins concurrent waits into one stream for each token, which is open for as long as there are any."""
 
-A stream's ids are fixed, so the waits that arrive while one opens get the next one. Beyond `STREAMS_MAX`, that also
-takes over the streams that are not much larger than itself, so an id is sent again only when its stream has grown.
-"""
-
-import math
+import itertools
 import threading
 import time
-from collections import deque
-from collections.abc import AsyncGenerator, Callable
-from contextlib import aclosing, suppress
-from copy import copy
+from collections.abc import AsyncGenerator, Iterable
+from contextlib import aclosing
 from dataclasses import dataclass, field
 from typing import Any
 
 from . import _limits as limits
 from . import errors, v0
-from ._transport import Transport, resolve
+from ._attempt import Requests
+from ._failure import AttemptFailed
+from ._patience import Silence
+from ._shared_submissions import SharedSubmissions
+from ._transport import resolve
+from .v0 import rpc
 
-# A requested id with its finished job, or with `None` if there is no such job.
-Outcome = tuple[str, v0.Job | None]
+# The number of a wait, with its job's id if it begins and with `None` if it is given up.
+Change = tuple[int, str | None]
 
 
-@dataclass(eq=False)
+@dataclass
 class Waiter:
-    group: "Group"
+    id: str
     outcome: Any
-
-
-@dataclass(eq=False)
-class Group:
-    """The waits of one stream."""
-
-    waiters: dict[str, list[Waiter]] = field(default_factory=dict)
-    cancel: Callable[[], object] = lambda: None
-    is_healthy: bool = False
-    """Whether its last attempt has answered. Taking over another stream would restart that one's timeout."""
-    abandoned_at: float = math.inf
-    """When a caller first gave up on an id that the stream still waits for."""
-
-    def on_open(self, cancel: Callable[[], object]) -> None:
-        self.cancel = cancel
-
-    def remove(self, id: str, waiter: Waiter) -> None:
-        if waiter in (others := self.waiters.get(id, [])):
-            others.remove(waiter)
-            if not others:
-                del self.waiters[id]
-                self.abandoned_at = min(self.abandoned_at, time.monotonic())
-        if not self.waiters:
-            self.cancel()
-
-    def move_to(self, other: "Group") -> None:
-        for id, waiters in self.waiters.items():
-            other.waiters.setdefault(id, []).extend(waiters)
-            for waiter in waiters:
-                waiter.group = other
-        self.waiters.clear()
-
-
-# Yields each message for a group's ids, or `None` after a failed attempt, until the caller has removed all ids.
-OpenStream = Callable[[Group], AsyncGenerator[list[Outcome] | None, None]]
+    since: float = field(default_factory=time.monotonic)
 
 
 @dataclass
 class Lane:
-    """The waits of one token."""
+    """The waits of one token, by their numbers. It is not used again after the last one."""
 
     caller: object
-    open_stream: OpenStream
-    queued: deque[Group] = field(default_factory=deque)
-    open: set[Group] = field(default_factory=set)
-    opening: Group | None = None
-    """The group whose stream has yet to answer or fail."""
-
-    def group_with_space(self, ids: int) -> Group:
-        if not self.queued or len(self.queued[-1].waiters) + ids > limits.WAIT_IDS_MAX:
-            self.queued.append(Group())
-        return self.queued[-1]
+    waiters: dict[int, Waiter] = field(default_factory=dict)
+    requests: Requests[Change] | None = None
+    since: float = 0
+    """The start of the timeout: that of the oldest wait, or the last message."""
 
 
-class SharedWaits:
-    def __init__(self, transport: Transport) -> None:
-        self._transport = transport
-        self._lock = threading.RLock()
-        self._lanes: dict[object, Lane] = {}
+class SharedWaits(SharedSubmissions):
+    def _configure(self) -> None:
+        super()._configure()
+        self._waits_lock = threading.RLock()
+        self._wait_numbers = itertools.count(1)
+        self._wait_lanes: dict[object, Lane] = {}
 
-    async def wait(self, id: str, seconds: float | None, open_stream: OpenStream) -> v0.Job | None:
+    async def _wait_on_stream(self, id: str, seconds: float | None) -> v0.Job | None:
         """Returns the last try of a job, or `None` if the caller must make its own request. Raises `TimeoutError`."""
-        caller = self._transport.caller()
-        with self._lock:
-            lane = self._lanes.get(caller) or self._lanes.setdefault(caller, Lane(caller, open_stream))
-            waiter = Waiter(lane.group_with_space(1), self._transport.future())
-            waiter.group.waiters.setdefault(id, []).append(waiter)
-            self._open_next(lane)
+        caller, waiter = self._transport.caller(), Waiter(id, self._transport.future())
+        with self._waits_lock:
+            if not (lane := self._wait_lanes.get(caller)):
+                lane = Lane(caller)
+                self._transport.spawn(self._run_lane(lane), lambda: self._end_waits(lane, lane.waiters, None))
+                self._wait_lanes[caller] = lane
+            lane.waiters[number := next(self._wait_numbers)] = waiter
+            if lane.requests:
+                lane.requests.put((number, id))
         try:
             job: v0.Job | None = await self._transport.outcome(waiter.outcome, seconds)
         except BaseException:
-            with self._lock:
-                waiter.group.remove(id, waiter)
+            with self._waits_lock:
+                if lane.requests:
+                    lane.requests.put((number, None))
+                self._end_waits(lane, [number], None)
             raise
         return job
 
-    def _open_next(self, lane: Lane) -> None:
-        if lane.queued and not lane.opening:
-            # It stays in the queue until its work begins, so that the callers that have resumed together can join.
-            group = lane.queued[0]
-            self._transport.spawn(self._read(lane, group), lambda: self._on_end(lane, group))
-            lane.opening = group
+    def _end_waits(self, lane: Lane, numbers: Iterable[int], value: object) -> None:
+        with self._waits_lock:
+            for number in list(numbers):
+                if waiter := lane.waiters.pop(number, None):
+                    resolve(waiter.outcome, value)
+            if not lane.waiters and self._wait_lanes.get(lane.caller) is lane:
+                del self._wait_lanes[lane.caller]
+            if not lane.waiters and lane.requests:
+                # The replica then ends the stream.
+                lane.requests.close()
 
-    async def _read(self, lane: Lane, group: Group) -> None:
-        with self._lock:
-            lane.queued.remove(group)
-            if len(lane.open) >= limits.STREAMS_MAX:
-                take_over(lane, group)
-            lane.open.add(group)
-        try:
-            with suppress(errors.Refused, ValueError):
-                async with aclosing(lane.open_stream(group)) as messages:
+    async def _run_lane(self, lane: Lane) -> None:
+        while True:
+            with self._waits_lock:
+                if not lane.waiters:
+                    return
+                lane.since = next(iter(lane.waiters.values())).since
+            try:
+                async with aclosing(self._lane_messages(lane)) as messages:
                     async for message in messages:
-                        with self._lock:
-                            self._on_message(lane, group, message)
-                        if not group.waiters:
+                        for ended in message.waits:
+                            self._end_waits(lane, [ended.number], ended.job if ended.HasField("job") else None)
+                        if not lane.waiters:
                             return
-        except errors.Unreachable as error:
-            with self._lock:
-                for waiter in [each for waiters in group.waiters.values() for each in waiters]:
-                    resolve(waiter.outcome, errors.Unreachable(*error.args))
+            except errors.Unreachable as error:
+                # Later waits have time left.
+                overdue = max(lane.since, time.monotonic() - self._timeout) + limits.BACKOFF_MIN
+                with self._waits_lock:
+                    for number in [number for number, each in lane.waiters.items() if each.since <= overdue]:
+                        self._end_waits(lane, [number], errors.Unreachable(*error.args))
+            except (errors.Refused, ValueError):
+                return
 
-    def _on_message(self, lane: Lane, group: Group, message: list[Outcome] | None) -> None:
-        group.is_healthy = message is not None
-        for id, job in message or ():
-            for index, waiter in enumerate(group.waiters.pop(id, ())):
-                resolve(waiter.outcome, copy(job) if index else job)
-        # A job lends its place for as long as a stream has the id of a job that it has waited for.
-        if group.is_healthy and group.waiters and time.monotonic() > group.abandoned_at + limits.ABANDONED:
-            group.move_to(lane.group_with_space(len(group.waiters)))
-        if lane.opening is group:
-            lane.opening = None
-        self._open_next(lane)
+    async def _lane_messages(self, lane: Lane) -> AsyncGenerator[v0.StreamWaitsResponse, None]:
+        failover, silence = self._start_failover(lane.since + self._timeout - time.monotonic()), Silence()
+        while True:
+            with self._waits_lock:
+                if not lane.waiters:
+                    return
+                lane.requests = Requests(encode, limits.WAIT_CHANGES_MAX, is_blocking=self._is_blocking)
+                for number, waiter in lane.waiters.items():
+                    lane.requests.put((number, waiter.id))
+            since, failure = lane.since, AttemptFailed("the stream has ended early")
+            stream = self._transport.stream(failover.replica, rpc.Waits.StreamWaits.path, lane.requests, None, silence)
+            try:
+                async with aclosing(stream):
+                    async for message in stream:
+                        lane.since = time.monotonic()
+                        yield v0.StreamWaitsResponse.FromString(message)
+            except AttemptFailed as error:
+                failure = error
+            if lane.since != since:
+                self._record_response(failover)
+                failover = self._start_failover()
+            if lane.waiters:
+                await self._transport.sleep(failover.advance(failure))
 
-    def _on_end(self, lane: Lane, group: Group) -> None:
-        with self._lock:
-            for waiter in [each for waiters in group.waiters.values() for each in waiters]:
-                resolve(waiter.outcome, None)
-            lane.open.discard(group)
-            if group in lane.queued:
-                lane.queued.remove(group)
-            if lane.opening is group:
-                lane.opening = None
-            self._open_next(lane)
-            if not (lane.open or lane.queued):
-                del self._lanes[lane.caller]
 
-
-def take_over(lane: Lane, group: Group) -> None:
-    for other in sorted((each for each in lane.open if each.is_healthy), key=lambda each: len(each.waiters)):
-        own, more = len(group.waiters), len(other.waiters)
-        if more > 2 * own or own + more > limits.WAIT_IDS_MAX:
-            return
-        other.move_to(group)
-        other.cancel()
+def encode(changes: list[Change]) -> bytes:
+    add = [v0.NewWait(number=number, id=id) for number, id in changes if id]
+    return v0.StreamWaitsRequest(add=add, remove=[number for number, id in changes if not id]).SerializeToString()

@@ -18,7 +18,7 @@ import grpc
 
 from . import _current
 from . import _limits as limits
-from ._attempt import Attempt, Reader
+from ._attempt import Attempt, Reader, Requests
 from ._failure import AttemptFailed, classify
 from ._frameworks import cooperate_with_gevent
 from ._patience import Silence
@@ -122,26 +122,27 @@ class Transport:
         self,
         replica: Replica,
         path: str,
-        request: bytes,
+        request: bytes | Requests[Any],
         timeout: float | None = None,
         silence: Silence | None = None,
-        on_open: Callable[[Callable[[], object]], None] | None = None,
     ) -> AsyncGenerator[bytes, None]:
-        """With `silence`, the stream also has empty messages, and fails if even those stay out.
-
-        `on_open` gets a function that cancels the stream. A client has few such streams, and opens them often.
-        """
-        # Any other stream gets its own connection, because 128 would fill a shared one and block all other calls.
-        owner, call = replica if on_open else object(), None
+        """With `silence`, the stream also has empty messages, and fails if even those stay out."""
+        # A client has few two-way streams, and opens them often. Any other stream gets its own connection, because 128
+        # would fill a shared one and block all other calls.
+        owner, call, writer = object() if isinstance(request, bytes) else replica, None, None
         with self._lock:
             channel = self._channel(replica, owner)
             self._calls_by_channel[channel] += 1
-        method, is_stuck = channel.unary_stream(replica.prefix + path), False
+        path, is_stuck = replica.prefix + path, False
         metadata = (*self._metadata, ("stint-heartbeats", "1")) if silence else self._metadata
         try:
-            call = method(request, timeout=timeout, metadata=metadata)
-            if on_open:
-                on_open(call.cancel)
+            if isinstance(request, bytes):
+                call = channel.unary_stream(path)(request, timeout=timeout, metadata=metadata)
+            elif self._is_blocking:
+                call = channel.stream_stream(path)(iter(request), timeout=timeout, metadata=metadata)
+            else:
+                call = channel.stream_stream(path)(timeout=timeout, metadata=metadata)
+                writer = asyncio.create_task(request.write_to(call))
             with closing(Reader(call, is_blocking=self._is_blocking)) as reader:
                 while (message := await reader.next(silence.timeout() if silence else None)) is not None:
                     if silence:
@@ -156,10 +157,14 @@ class Transport:
                 silence.attempts += 1
             raise AttemptFailed("the stream has gone silent") from None
         finally:
-            if call is not None and on_open:
-                call.cancel()
+            if not isinstance(request, bytes):
+                request.close()
+                if call is not None:
+                    call.cancel()
+                if writer:
+                    writer.cancel()
             await self._end_call(replica, channel, is_stuck=is_stuck)
-            if not on_open:
+            if isinstance(request, bytes):
                 await self._release(owner)
 
     def caller(self) -> object:

@@ -6,7 +6,7 @@ import re
 import time
 from collections.abc import AsyncGenerator, Iterable, Mapping
 from contextlib import aclosing, suppress
-from typing import Any, Unpack
+from typing import Unpack
 
 from . import _limits as limits
 from . import errors, v0
@@ -14,12 +14,13 @@ from ._failure import AttemptFailed
 from ._patience import Silence
 from ._result import job_failed, read_referenced
 from ._settings import Replica
-from ._shared_submissions import SharedSubmissions
-from ._shared_waits import Group, Outcome, SharedWaits
+from ._shared_waits import SharedWaits
 from ._submission import Submission, submission
 from .v0 import rpc
 
 FULL_ID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
+# A requested id with its finished job, or with `None` if there is no such job.
+Outcome = tuple[str, v0.Job | None]
 
 
 def is_over(job: v0.Job) -> bool:
@@ -44,11 +45,10 @@ class Deadline:
         return error
 
 
-class Waits(SharedSubmissions):
+class Waits(SharedWaits):
     def _configure(self) -> None:
         super()._configure()
         self._waiting_alone: set[Deadline] = set()
-        self._shared_waits = SharedWaits(self._transport)
 
     async def submit_and_wait(
         self,
@@ -101,7 +101,7 @@ class Waits(SharedSubmissions):
     async def _wait_shared(self, id: str, deadline: Deadline) -> v0.Job | None:
         while seconds := deadline.remaining():
             try:
-                return await self._shared_waits.wait(id, None if seconds == math.inf else seconds, self._read_group)
+                return await self._wait_on_stream(id, None if seconds == math.inf else seconds)
             except TimeoutError:
                 break
             except errors.Unreachable:
@@ -111,9 +111,6 @@ class Waits(SharedSubmissions):
         if is_over(job := await self._last_known(id, follow_retries=True)):
             return job
         raise deadline.exceeded(job)
-
-    def _read_group(self, group: Group) -> AsyncGenerator[list[Outcome] | None, None]:
-        return self._messages(group.waiters, Deadline(None), follow_retries=True, group=group)
 
     async def _wait_alone(self, id: str, deadline: Deadline, follow_retries: bool) -> v0.Job:
         pause = limits.BACKOFF_MIN
@@ -187,33 +184,23 @@ class Waits(SharedSubmissions):
         self, ids: Iterable[str], deadline: Deadline, follow_retries: bool
     ) -> AsyncGenerator[Outcome, None]:
         pending = dict.fromkeys(ids)
-        async with aclosing(self._messages(pending, deadline, follow_retries)) as messages:
-            async for outcomes in messages:
-                for id, job in outcomes or ():
-                    if pending.pop(id, False) is None:
-                        yield id, job
-
-    async def _messages(
-        self, pending: Mapping[str, Any], deadline: Deadline, follow_retries: bool, group: Group | None = None
-    ) -> AsyncGenerator[list[Outcome] | None, None]:
-        """Yields each message for these ids, or `None` after a failed attempt, until the caller has removed all."""
         failover, silence = self._start_failover(), Silence()
         while ids := list(pending)[: limits.WAIT_IDS_MAX]:
             has_answered, failure = False, None
             is_last_try = not deadline.remaining()
-            messages = self._stream(failover.replica, ids, deadline, follow_retries, silence, group)
+            messages = self._stream(failover.replica, ids, deadline, follow_retries, silence)
             try:
                 async with aclosing(messages):
                     async for outcomes in messages:
                         has_answered = True
-                        yield outcomes
+                        for id, job in outcomes:
+                            if pending.pop(id, False) is None:
+                                yield id, job
                         if is_last_try and not outcomes:
                             break
             except AttemptFailed as error:
                 failure = error
             except errors.TooManyRequests as error:
-                if group:
-                    raise
                 await self._transport.sleep(min(error.retry_after or limits.BACKOFF_MAX, deadline.remaining()))
                 has_answered = True
             if pending and not deadline.remaining() and (has_answered or is_last_try):
@@ -229,22 +216,14 @@ class Waits(SharedSubmissions):
                         raise
                     await self._transport.sleep(min(limits.BACKOFF_MAX, deadline.remaining()))
                     failover = self._start_failover()
-                yield None
 
     async def _stream(
-        self,
-        replica: Replica,
-        ids: list[str],
-        deadline: Deadline,
-        follow_retries: bool,
-        silence: Silence,
-        group: Group | None,
+        self, replica: Replica, ids: list[str], deadline: Deadline, follow_retries: bool, silence: Silence
     ) -> AsyncGenerator[list[Outcome], None]:
         request = v0.WaitJobsRequest(ids=ids, follow_retries=follow_retries)
         # Even with no time left, the replica gets a chance to report the jobs that have already finished.
         seconds = None if deadline.remaining() == math.inf else deadline.remaining() or limits.BACKOFF_MAX
-        path, on_open = rpc.Waits.WaitJobs.path, group.on_open if group else None
-        stream = self._transport.stream(replica, path, request.SerializeToString(), seconds, silence, on_open)
+        stream = self._transport.stream(replica, rpc.Waits.WaitJobs.path, request.SerializeToString(), seconds, silence)
         async with aclosing(stream):
             async for message in stream:
                 waited = v0.WaitJobsResponse.FromString(message).jobs

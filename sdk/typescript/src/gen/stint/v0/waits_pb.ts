@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file stint/v0/waits.proto.
  */
 export const file_stint_v0_waits: GenFile = /*@__PURE__*/
-  fileDesc("ChRzdGludC92MC93YWl0cy5wcm90bxIIc3RpbnQudjAiQwoPV2FpdEpvYnNSZXF1ZXN0EhgKA2lkcxgBIAMoCUILoqgmBxABWAFgkE4SFgoOZm9sbG93X3JldHJpZXMYAiABKAgiNQoQV2FpdEpvYnNSZXNwb25zZRIhCgRqb2JzGAEgAygLMhMuc3RpbnQudjAuV2FpdGVkSm9iIk4KCVdhaXRlZEpvYhIYCgJpZBgBIAEoCUIMoqgmCBoGSm9iLmlkEh8KA2pvYhgCIAEoCzINLnN0aW50LnYwLkpvYkgAiAEBQgYKBF9qb2IyUQoFV2FpdHMSSAoIV2FpdEpvYnMSGS5zdGludC52MC5XYWl0Sm9ic1JlcXVlc3QaGi5zdGludC52MC5XYWl0Sm9ic1Jlc3BvbnNlIgOQAgEwAUJAQg9XYWl0c091dGVyQ2xhc3NaLWdpdGh1Yi5jb20vc3RpbnQvc3RpbnQvcHJvdG8vc3RpbnQvdjA7c3RpbnR2MGIGcHJvdG8z", [file_stint_v0_jobs]);
+  fileDesc("ChRzdGludC92MC93YWl0cy5wcm90bxIIc3RpbnQudjAiQwoPV2FpdEpvYnNSZXF1ZXN0EhgKA2lkcxgBIAMoCUILoqgmBxABWAFgkE4SFgoOZm9sbG93X3JldHJpZXMYAiABKAgiNQoQV2FpdEpvYnNSZXNwb25zZRIhCgRqb2JzGAEgAygLMhMuc3RpbnQudjAuV2FpdGVkSm9iIk4KCVdhaXRlZEpvYhIYCgJpZBgBIAEoCUIMoqgmCBoGSm9iLmlkEh8KA2pvYhgCIAEoCzINLnN0aW50LnYwLkpvYkgAiAEBQgYKBF9qb2IiRAoSU3RyZWFtV2FpdHNSZXF1ZXN0Eh4KA2FkZBgBIAMoCzIRLnN0aW50LnYwLk5ld1dhaXQSDgoGcmVtb3ZlGAIgAygEIiUKB05ld1dhaXQSDgoGbnVtYmVyGAEgASgEEgoKAmlkGAIgASgJIjkKE1N0cmVhbVdhaXRzUmVzcG9uc2USIgoFd2FpdHMYASADKAsyEy5zdGludC52MC5FbmRlZFdhaXQiRAoJRW5kZWRXYWl0Eg4KBm51bWJlchgBIAEoBBIfCgNqb2IYAiABKAsyDS5zdGludC52MC5Kb2JIAIgBAUIGCgRfam9iMqYBCgVXYWl0cxJICghXYWl0Sm9icxIZLnN0aW50LnYwLldhaXRKb2JzUmVxdWVzdBoaLnN0aW50LnYwLldhaXRKb2JzUmVzcG9uc2UiA5ACATABElMKC1N0cmVhbVdhaXRzEhwuc3RpbnQudjAuU3RyZWFtV2FpdHNSZXF1ZXN0Gh0uc3RpbnQudjAuU3RyZWFtV2FpdHNSZXNwb25zZSIDkAIBKAEwAUJAQg9XYWl0c091dGVyQ2xhc3NaLWdpdGh1Yi5jb20vc3RpbnQvc3RpbnQvcHJvdG8vc3RpbnQvdjA7c3RpbnR2MGIGcHJvdG8z", [file_stint_v0_jobs]);
 
 /**
  * @generated from message stint.v0.WaitJobsRequest
@@ -93,6 +93,107 @@ export const WaitedJobSchema: GenMessage<WaitedJob> = /*@__PURE__*/
   messageDesc(file_stint_v0_waits, 2);
 
 /**
+ * Up to 1,000 changes in all, in at most 64 KiB. Only in gRPC.
+ *
+ * @generated from message stint.v0.StreamWaitsRequest
+ */
+export type StreamWaitsRequest = Message<"stint.v0.StreamWaitsRequest"> & {
+  /**
+   * The waits that begin.
+   *
+   * @generated from field: repeated stint.v0.NewWait add = 1;
+   */
+  add: NewWait[];
+
+  /**
+   * The numbers of waits to give up. Unknown ones are ignored.
+   *
+   * @generated from field: repeated uint64 remove = 2;
+   */
+  remove: bigint[];
+};
+
+/**
+ * Describes the message stint.v0.StreamWaitsRequest.
+ * Use `create(StreamWaitsRequestSchema)` to create a new message.
+ */
+export const StreamWaitsRequestSchema: GenMessage<StreamWaitsRequest> = /*@__PURE__*/
+  messageDesc(file_stint_v0_waits, 3);
+
+/**
+ * @generated from message stint.v0.NewWait
+ */
+export type NewWait = Message<"stint.v0.NewWait"> & {
+  /**
+   * A number that the client has not used on this stream.
+   *
+   * @generated from field: uint64 number = 1;
+   */
+  number: bigint;
+
+  /**
+   * A full job id.
+   *
+   * @generated from field: string id = 2;
+   */
+  id: string;
+};
+
+/**
+ * Describes the message stint.v0.NewWait.
+ * Use `create(NewWaitSchema)` to create a new message.
+ */
+export const NewWaitSchema: GenMessage<NewWait> = /*@__PURE__*/
+  messageDesc(file_stint_v0_waits, 4);
+
+/**
+ * An empty one is sent after every 10 seconds of silence.
+ *
+ * @generated from message stint.v0.StreamWaitsResponse
+ */
+export type StreamWaitsResponse = Message<"stint.v0.StreamWaitsResponse"> & {
+  /**
+   * The waits that have ended since the previous message.
+   *
+   * @generated from field: repeated stint.v0.EndedWait waits = 1;
+   */
+  waits: EndedWait[];
+};
+
+/**
+ * Describes the message stint.v0.StreamWaitsResponse.
+ * Use `create(StreamWaitsResponseSchema)` to create a new message.
+ */
+export const StreamWaitsResponseSchema: GenMessage<StreamWaitsResponse> = /*@__PURE__*/
+  messageDesc(file_stint_v0_waits, 5);
+
+/**
+ * @generated from message stint.v0.EndedWait
+ */
+export type EndedWait = Message<"stint.v0.EndedWait"> & {
+  /**
+   * The number from the request.
+   *
+   * @generated from field: uint64 number = 1;
+   */
+  number: bigint;
+
+  /**
+   * The last try. Absent if the id is invalid, unknown, forbidden or over a limit: then use `GetJob`.
+   *
+   * @generated from field: optional stint.v0.Job job = 2;
+   */
+  job?: Job | undefined;
+};
+
+/**
+ * Describes the message stint.v0.EndedWait.
+ * Use `create(EndedWaitSchema)` to create a new message.
+ */
+export const EndedWaitSchema: GenMessage<EndedWait> = /*@__PURE__*/
+  messageDesc(file_stint_v0_waits, 6);
+
+/**
  * @generated from service stint.v0.Waits
  */
 export const Waits: GenService<{
@@ -107,6 +208,17 @@ export const Waits: GenService<{
     methodKind: "server_streaming";
     input: typeof WaitJobsRequestSchema;
     output: typeof WaitJobsResponseSchema;
+  },
+  /**
+   * Like `WaitJobs` with `follow_retries`, for waits that begin and end while the stream is open. It ends when the
+   * client has closed its side and no wait is left. It has no HTTP route.
+   *
+   * @generated from rpc stint.v0.Waits.StreamWaits
+   */
+  streamWaits: {
+    methodKind: "bidi_streaming";
+    input: typeof StreamWaitsRequestSchema;
+    output: typeof StreamWaitsResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_stint_v0_waits, 0);
