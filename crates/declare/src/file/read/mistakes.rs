@@ -43,9 +43,27 @@ impl Reader {
                  runs this action, write ${STINT_WORKSPACE:?}".to_owned()
             });
             let error = |what| (*source, KeyError::new(place, &format!("actions.{name}{what}")));
-            errors.extend(of_steps.chain(own).map(error));
+            errors.extend(
+                of_steps.chain(own).chain(self.mistake_in_trigger(name, action)).map(error),
+            );
         }
         self.errors.extend(errors);
+    }
+
+    /// Describes a required parameter that no webhook brings.
+    fn mistake_in_trigger(&self, name: &str, action: &Action) -> Option<String> {
+        action.trigger.as_ref()?;
+        let config = self.action_configs.get(name).map(|(parameters, _)| parameters);
+        let (missing, _) =
+            action.all_declarations().parameters.into_iter().find(|(name, it)| {
+                let is_given = ["event", "payload"].contains(&name.as_str())
+                    || config.is_some_and(|all| all.contains_key(name));
+                it.is_required && !is_given
+            })?;
+        Some(format!(
+            ".trigger: a webhook sets only `payload` and `event`, but the parameter \"{missing}\" is required; \
+             give it a default, or read the value from `payload`"
+        ))
     }
 
     /// Returns the workflows that have a workspace, or are nested in one that has.

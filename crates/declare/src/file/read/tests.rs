@@ -10,6 +10,23 @@ fn read_one(text: &str) -> Result<File, Vec<String>> {
         .map_err(|problems| problems.iter().map(ToString::to_string).collect())
 }
 
+#[test]
+fn a_trigger_needs_no_other_required_parameter() {
+    let action = "[actions.a]\ntrigger = { verify = 'github', secret = '{secret:s}' }\n";
+    for (rest, is_refused) in [
+        ("command = ['a', '{param:payload}', '{param:event}']", false),
+        ("command = ['a', '{param:host}']", true),
+        ("shell = 'a'\nparameters.host.required = true", true),
+        ("steps.one.shell = 'a'\nparameters.host.required = true", true),
+        ("command = ['a', '{param:host}']\nparameters.host.default = 'x'", false),
+        ("command = ['a', '{param:host}']\n[action_configs.a]\nparameters.host = 'x'", false),
+    ] {
+        let problems = read_one(&format!("{action}{rest}")).err().unwrap_or_default();
+        assert_eq!(problems.len(), usize::from(is_refused), "{rest}: {problems:?}");
+        assert!(problems.iter().all(|it| it.contains("\"host\" is required")), "{problems:?}");
+    }
+}
+
 const JOBS: &str = r#"
 set = "shop"
 [defaults]
