@@ -213,7 +213,7 @@ pub(crate) fn job(view: &JobView) -> v0::Job {
         item: job.step().and_then(|link| u32::try_from(link.item?).ok()),
         after: job.after().iter().flat_map(|it| &it.jobs).map(|one| one.job.to_string()).collect(),
         when: job.after().map_or("", |after| after.when.name()).to_owned(),
-        approval: job.approval().map(workflow::approval),
+        approval: job.approval().map(|it| workflow::approval(it, view.needs_result)),
         started_at: job.started_at().filter(|_| !job.has_process()).map(timestamp),
         progress: job.extra().progress.as_deref().map(run_stats::progress),
     }

@@ -18,7 +18,7 @@ import { may } from "./api.js";
  *   parentID?: string, childrenLeft?: number, childrenFailed?: number, submitter?: string, submittedByID?: string,
  *   cronID?: string, cronTick?: string, scheduledFor?: string, scheduledDate?: string, backfill?: boolean,
  *   role?: "run" | "fan_out" | "approval" | "wait", runID?: string, step?: string, item?: number, after?: string[], when?: string,
- *   approval?: {message?: string, timesOutAt?: string, decision?: string, by?: string, comment?: string},
+ *   approval?: {message?: string, timesOutAt?: string, decision?: string, by?: string, comment?: string, needsResult?: boolean},
  *   result?: string, resultReference?: {location: string, bytes: number, sha256: string},
  *   progress?: {percent?: number, message?: string}}} Job
  *

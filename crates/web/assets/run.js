@@ -44,9 +44,11 @@ export function decisionButtons(job, refresh) {
   /** @type {(verb: string, kind: string, done: string) => unknown} */
   const button = (verb, kind, done) => may(`${verb}Job`, job) && act(verb, { kind, "data-name": verb, "aria-label": `${verb} ${job.step}` }, async () => {
     const comment = h("input", { name: "comment", autocomplete: "off" });
-    const question = [job.approval?.message && h("p", job.approval.message), h("label.field", h("span", "Comment (optional)"), comment)];
+    const result = verb === "Approve" && job.approval?.needsResult ? h("input", { name: "result", autocomplete: "off" }) : undefined;
+    const question = [job.approval?.message && h("p", job.approval.message),
+      result && h("label.field", h("span", "Result in JSON, which a later step reads"), result), h("label.field", h("span", "Comment (optional)"), comment)];
     if (!await confirm(`${verb} ${job.step}?`, question, verb, kind)) return;
-    await post(`/jobs/${job.id}/${verb.toLowerCase()}`, { comment: comment.value });
+    await post(`/jobs/${job.id}/${verb.toLowerCase()}`, { comment: comment.value, result: result?.value });
     toast(done);
     refresh();
   });

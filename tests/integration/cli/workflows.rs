@@ -186,6 +186,24 @@ fn a_step_or_item_cannot_pass_on_a_secret() {
 
 #[cfg(all_tests)]
 #[test]
+fn status_asks_for_a_result_that_a_step_reads() {
+    let cluster = start();
+    cluster.wait_for_newest_level();
+    cluster.apply(
+        "[actions.order.steps]\npaid.approval = {}\nchecked.approval = {}\n\
+         ship = { after = ['paid', 'checked'], parameters.sum = '{result:paid}', shell = 'true' }",
+    );
+    submit(&cluster, &["order"]);
+    let status = cluster.stint(&["status"]).out;
+    assert_eq!(status.matches("--result JSON").count(), 1, "{status}");
+    for advice in status.lines().filter_map(|line| line.split_once("stint job approve ")) {
+        let advice = format!("job approve {}", advice.1.replace("JSON", "12"));
+        cluster.stint_ok(&advice.split_whitespace().collect::<Vec<_>>());
+    }
+}
+
+#[cfg(all_tests)]
+#[test]
 fn status_lists_approvals_but_fails_only_for_a_deadlock() {
     let cluster = start();
     let workflow = |name, held, needed| {

@@ -169,7 +169,12 @@ fn commands(item: &v0::AttentionItem, is_run: bool) -> Vec<String> {
             item.holes.iter().map(fill).collect()
         }
         ("approval", _) if has_job => {
-            ["get", "approve", "reject"].map(|verb| format!("job {verb} {job}")).into()
+            let result = if item.needs_result { " --result JSON" } else { "" };
+            vec![
+                format!("job get {job}"),
+                format!("job approve {job}{result}"),
+                format!("job reject {job}"),
+            ]
         }
         ("late" | "waiting", _) if has_job => vec![format!("job get {job}")],
         ("slow", _) if has_job => vec![format!("job logs -f {job}"), format!("job cancel {job}")],

@@ -14,6 +14,7 @@ use super::access::INVALID_RUN_TOKEN;
 use super::names::{self, Hosts};
 use super::patterns::Patterns;
 use super::selection::{self, CursorScope, format_cursor, parse_cursor};
+use super::workflows::needs_result;
 use super::{Api, ApiError, Caller, Resource, Submission};
 use crate::limits;
 use crate::operation::Operation;
@@ -26,6 +27,8 @@ pub(crate) struct JobView {
     pub(crate) wait_reason: Option<WaitReason>,
     /// Whether a submission returned this job because it has the same unique key.
     pub(crate) is_existing: bool,
+    /// Whether it is an approval whose result a later step reads.
+    pub(crate) needs_result: bool,
     pub(crate) hosts: Hosts,
     /// A unique prefix of the id. Empty unless the caller asked for it.
     pub(crate) short_id: String,
@@ -38,6 +41,7 @@ impl JobView {
             job,
             wait_reason: None,
             is_existing: false,
+            needs_result: false,
             hosts: Hosts::default(),
             short_id: String::new(),
         }
@@ -74,6 +78,7 @@ impl JobsReader {
             let mut views: Vec<_> = replica.with_state(|state| {
                 let mut waits = Waits::new(state);
                 let to_view = |job: Arc<Job>| JobView {
+                    needs_result: needs_result(state, &job),
                     wait_reason: caller.wait_reason(state, waits.why(&job)),
                     hosts: Hosts::of(state, &job),
                     ..JobView::new(job)
@@ -289,7 +294,9 @@ impl Api {
         } else {
             None
         };
-        JobView { wait_reason, hosts: self.hosts(&job), ..JobView::new(job) }
+        let needs_result =
+            job.approval().is_some() && self.replica.with_state(|state| needs_result(state, &job));
+        JobView { wait_reason, needs_result, hosts: self.hosts(&job), ..JobView::new(job) }
     }
 
     /// Looks up the host names that a job does not record. Usually there are none, and the state is not locked.

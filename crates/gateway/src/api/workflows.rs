@@ -373,6 +373,11 @@ fn reader_of(state: &State, job: JobId) -> Option<&Step> {
     })
 }
 
+/// Checks whether a job is an unfinished approval whose result a later step reads.
+pub(super) fn needs_result(state: &State, job: &Job) -> bool {
+    job.approval().is_some() && reader_of(state, job.id).is_some()
+}
+
 /// Returns the name of a step as seen from the run `root`, such as `inner/review`.
 fn step_path(jobs: &Jobs, job: &Job, root: Option<JobId>) -> String {
     let links = std::iter::successors(job.step(), |link| {

@@ -130,7 +130,7 @@ pub(super) fn role(job: &Job) -> &'static str {
     }
 }
 
-pub(super) fn approval(approval: &Approval) -> v0::Approval {
+pub(super) fn approval(approval: &Approval, needs_result: bool) -> v0::Approval {
     let decision = approval.decision.as_ref();
     let verdict = decision.map_or("", |it| if it.is_approved { "approved" } else { "rejected" });
     v0::Approval {
@@ -139,5 +139,6 @@ pub(super) fn approval(approval: &Approval) -> v0::Approval {
         decision: verdict.to_owned(),
         by: decision.map_or_default(|it| it.by.clone()),
         comment: decision.map_or_default(|it| it.comment.clone()),
+        needs_result,
     }
 }

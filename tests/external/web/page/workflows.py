@@ -21,6 +21,7 @@ after = ["export"]
 approval = { message = "Load <b>today's</b> orders?", timeout = "1h" }
 [actions.etl.steps.load]
 after = ["review", "clean"]
+parameters.verdict = "{result:review}"
 shell = "sleep 0.3; [ -e MARKER ] || { touch MARKER; echo 'the warehouse is down'; exit 3; }"
 [actions.etl.steps.alert]
 after = ["load"]
@@ -77,6 +78,7 @@ def a_workflow_is_followed_approved_and_resumed(cluster: Cluster, browser: Brows
 
     browser.click(".approvals button", "Approve")
     browser.fill("dialog[open] [name=comment]", "checked")
+    browser.fill("dialog[open] [name=result]", '"fine"')
     browser.shot("run-approval")
     browser.click("dialog[open] button", "Approve")
     wait_for_states(browser, review="succeeded", load="failed", alert="succeeded", report="skipped")

@@ -253,7 +253,9 @@ impl OutputReader<'_> {
             let message = job.approval.as_ref().map_or("", |approval| &approval.message);
             let (colon, id) = (if message.is_empty() { "" } else { ": " }, &job.id);
             print::note(&plain(&format!("step {name} waits for approval{colon}{message}")));
-            print::note(&plain(&format!("  stint job approve {id}")));
+            let needs_result = job.approval.as_ref().is_some_and(|it| it.needs_result);
+            let result = if needs_result { " --result JSON" } else { "" };
+            print::note(&plain(&format!("  stint job approve {id}{result}")));
         } else if is_over(job) && (job.item.is_none() || job.status != "done") {
             let reason = step_reason(job);
             let colon = if reason.is_empty() { "" } else { ": " };

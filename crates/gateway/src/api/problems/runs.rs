@@ -9,6 +9,7 @@ use stint_proto::v0::{self, AttentionItem};
 
 use super::items::{for_job, for_subject};
 use super::{About, Problem, Search, Section};
+use crate::api::workflows::needs_result;
 use crate::limits::FAILED_SHOWN_FOR;
 use crate::parse::{or_empty, timestamp};
 
@@ -59,6 +60,7 @@ pub(super) fn approvals<'a>(search: &'a Search<'_>) -> Vec<Problem<'a>> {
         Some(Problem::of_action(&run.spec.action, move || AttentionItem {
             since: Some(timestamp(job.last_updated)),
             job_id: job.id.to_string(),
+            needs_result: needs_result(search.state, job),
             ..for_job(search.state, run, &format!("needs approval of its step \"{}\"", link.name))
         }))
     });
