@@ -46,10 +46,11 @@ export function backlogNotice(action) {
   const draw = (it) => h("div",
     it.due > 0 && h("p", h("a", { href: `/queues${query({ text: action })}`, "data-name": "queue" }, h("b", counted(it.due, "job is waiting", "jobs are waiting"))),
       ", the oldest for ", ago(it.oldestDue), `: ${plain(it.limitedBy)}`, it.emptyInSeconds === undefined ? ` (${emptyIn(it)}).` : `. The queue will be empty in about ${emptyIn(it)}.`),
-    it.keys && region("div.scroll", "Largest backlogs by key", h("table",
+    it.keys && region("div.scroll", "Largest backlogs by key", h("table.backlogs",
       h("thead", h("tr", ["Key", "Waiting", "Running", "Limited by"].map(header))),
       h("tbody", it.keys.map(({ key, due, running, limitedBy }) =>
-        h("tr", h("td", key || h("span.aside", "empty")), h("td", number(due)), h("td", number(running)), h("td", plain(limitedBy))))))),
+        h("tr", h("td", key || h("i.faint", "empty")), h("td.num", number(due)), h("td.num", number(running)),
+          h("td", plain(limitedBy.replace(`key ${JSON.stringify(key)}`, "key")))))))),
     it.unresolved > 0 && h("p", h("a", { href: unresolvedJobs(it), "data-name": "unresolved" }, h("b", counted(it.unresolved, "failed job is unresolved", "failed jobs are unresolved")))));
   follow(["jobs", "queues"], async () => {
     /** @type {Queue[]} */

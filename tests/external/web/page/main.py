@@ -18,6 +18,7 @@ import forgery
 import forms
 import history
 import intentions
+import keys
 import lists
 import logs
 import maintenance
@@ -34,7 +35,7 @@ import workflows
 from browser import Browser, Chromium
 from cluster import Cluster, until
 
-TESTS = [*attention.FIRST, *roles_and_layout.TESTS, *lists.TESTS, *forms.TESTS, *intentions.TESTS, *answers.TESTS, *aims.TESTS, *retried_work.TESTS, *conflicts.TESTS, *declarations.TESTS, *operations.TESTS, *logs.TESTS, *maintenance.TESTS, *workflows.TESTS, *history.TESTS, *forgery.TESTS, *operations.CHARTS, *performance.TESTS, *failover.TESTS, *remote_workers.TESTS, *single_sign_on.TESTS, *proxy.TESTS, *tabs.TESTS, *teams.TESTS, *outage.TESTS, *operations.LAST]
+TESTS = [*attention.FIRST, *roles_and_layout.TESTS, *lists.TESTS, *forms.TESTS, *intentions.TESTS, *answers.TESTS, *aims.TESTS, *retried_work.TESTS, *conflicts.TESTS, *declarations.TESTS, *operations.TESTS, *logs.TESTS, *maintenance.TESTS, *keys.TESTS, *workflows.TESTS, *history.TESTS, *forgery.TESTS, *operations.CHARTS, *performance.TESTS, *failover.TESTS, *remote_workers.TESTS, *single_sign_on.TESTS, *proxy.TESTS, *tabs.TESTS, *teams.TESTS, *outage.TESTS, *operations.LAST]
 
 
 def main():
