@@ -29,6 +29,7 @@ func concurrentJob() {
 		fmt.Fprintln(must(os.OpenFile(os.Getenv("FAREWELLS"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o666)), name)
 		os.Exit(0)
 	}()
+	loadedAt := time.Now()
 	action := app.Action{Required: []string{"mode", "text"}}
 	action.Handler = func(ctx context.Context, run job.Run) (any, error) {
 		text := run.Parameter("text")
@@ -61,6 +62,8 @@ func concurrentJob() {
 			for _, err := os.Stat(text); err != nil; _, err = os.Stat(text) {
 				time.Sleep(20 * time.Millisecond)
 			}
+		case "time":
+			text = fmt.Sprint(loadedAt.UnixMilli(), time.Now().UnixMilli())
 		case "fail":
 			panic(errors.New("out of paper"))
 		case "exit":

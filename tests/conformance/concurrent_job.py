@@ -13,6 +13,7 @@ PROCESS = uuid.uuid4().hex
 client = stint.AsyncClient()
 arrived: list[str] = []
 everyone = asyncio.Event()
+LOADED_AT_MS = time.time() * 1000
 
 
 def farewell(*_: object) -> None:
@@ -58,6 +59,8 @@ async def work(mode: str, text: str) -> list[str]:
         await asyncio.Event().wait()
     elif mode == "gate":
         await asyncio.get_running_loop().run_in_executor(None, wait_for_file, text)
+    elif mode == "time":
+        text = f"{LOADED_AT_MS} {time.time() * 1000}"
     elif mode == "fail":
         raise RuntimeError("out of paper")
     elif mode == "exit":

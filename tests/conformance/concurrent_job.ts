@@ -14,6 +14,7 @@ let arrived = 0;
 
 process.on("SIGTERM", () => appendFileSync(process.env.FAREWELLS ?? "", `${name}\n`));
 
+const loadedAt = Date.now();
 await serve(async (run) => {
   const mode = run.parameter("mode");
   let text = run.parameter("text");
@@ -39,6 +40,8 @@ await serve(async (run) => {
   } else if (mode === "gate") {
     console.log("waiting");
     while (!existsSync(text)) await setTimeout(20);
+  } else if (mode === "time") {
+    text = `${loadedAt} ${Date.now()}`;
   } else if (mode === "fail") {
     throw new Error("out of paper");
   } else if (mode === "exit") {

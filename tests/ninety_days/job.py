@@ -45,6 +45,7 @@ def serve_shared(behavior: Callable[[Variables], int]) -> None:
         send(f"end {job['STINT_LEASE']} {code}", job.get("result", ""))
 
     environment = dict(os.environ)
+    os.write(0, b"ready\n")
     for message in map(json.loads, sys.stdin):
         if "abort" in message:
             os.write(0, f"stopping {message['abort']}\n".encode())

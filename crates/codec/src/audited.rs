@@ -136,6 +136,7 @@ pub(crate) fn subject(command: &Command) -> (&'static str, String) {
         Command::Drain { worker, .. } => ("Drain", worker.to_string()),
         Command::Resume { worker } => ("Resume", worker.to_string()),
         Command::ReportProgress { job, .. } => ("ReportProgress", job.to_string()),
+        Command::ReportLateStart { job, .. } => ("ReportLateStart", job.to_string()),
         Command::GiveToken { job, .. } => ("GiveToken", job.to_string()),
         Command::NumberChildren { run, .. } => ("NumberChildren", run.job.to_string()),
         Command::ReportWaits(_) => ("ReportWaits", String::new()),

@@ -142,6 +142,7 @@ oneof! {
         ReportSaturation { worker, epoch, report } => ReportSaturation(ReportSaturation),
         AppendLines { worker, epoch, job, lease, first, lines: (lines, chunk) } => AppendLines(AppendLines),
         ReportProgress { worker, epoch, job, lease, progress } => ReportProgress(ReportProgress),
+        ReportLateStart { worker, epoch, job, lease } => ReportLateStart(ReportLateStart),
         GiveToken { worker, epoch, job, lease, hash, submits } => GiveToken(GiveToken),
         NumberChildren { run with RUN, submissions } => NumberChildren(NumberChildren),
         ReportWaits(waits) => ReportWaits(ReportWaits),

@@ -159,6 +159,7 @@ pub(crate) fn command_name(command: &Command) -> &'static str {
         Command::Drain { .. } => "drain",
         Command::Resume { .. } => "resume",
         Command::ReportProgress { .. } => "report_progress",
+        Command::ReportLateStart { .. } => "report_late_start",
         Command::GiveToken { .. } => "give_token",
         Command::NumberChildren { .. } => "number_children",
         Command::ReportWaits(_) => "report_waits",

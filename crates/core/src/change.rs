@@ -39,6 +39,7 @@ mod family;
 mod finish;
 mod health;
 mod hold;
+mod late_start;
 mod lease;
 mod level;
 mod lines;
@@ -158,6 +159,9 @@ impl State {
             }
             Command::ReportProgress { worker, epoch, job, lease, progress } => {
                 progress::report(self, events, worker, epoch, job, lease, progress)
+            }
+            Command::ReportLateStart { worker, epoch, job, lease } => {
+                late_start::report(self, worker, epoch, job, lease)
             }
             Command::GiveToken { worker, epoch, job, lease, hash, submits } => {
                 family::give_token(self, worker, epoch, job, lease, hash, submits)

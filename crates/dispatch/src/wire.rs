@@ -114,11 +114,12 @@ pub(crate) fn update(update: Update) -> Option<Kind> {
         }
         Update::Offered { max, is_exempt: false } => Kind::Offered(max),
         Update::Offered { max, is_exempt: true } => Kind::OfferedExempt(max),
-        Update::Claimed { job, is_notification, has_backlog, parents } => {
+        Update::Claimed { job, is_notification, has_backlog, has_rate, parents } => {
             Kind::Claimed(pb::Claimed {
                 job: encode_job(&job),
                 is_notification,
                 has_backlog,
+                has_rate,
                 is_level_9: true,
                 parents,
             })
@@ -149,11 +150,17 @@ pub(crate) fn update_of(kind: Kind) -> Option<Update> {
         }),
         Kind::Offered(max) => Update::Offered { max, is_exempt: false },
         Kind::OfferedExempt(max) => Update::Offered { max, is_exempt: true },
-        Kind::Claimed(pb::Claimed { job, is_notification, has_backlog, parents, .. }) => {
+        Kind::Claimed(pb::Claimed {
+            job, is_notification, has_backlog, has_rate, parents, ..
+        }) => {
             match decode_job(&job) {
-                Ok(job) => {
-                    Update::Claimed { job: Arc::new(job), is_notification, has_backlog, parents }
-                }
+                Ok(job) => Update::Claimed {
+                    job: Arc::new(job),
+                    is_notification,
+                    has_backlog,
+                    has_rate,
+                    parents,
+                },
                 // Stop the worker, which would otherwise hold the job forever without running it.
                 Err(reason) => Update::Stopped(Error::Refused(format!(
                     "version {VERSION} cannot read a job of this cluster ({reason}): upgrade this worker"

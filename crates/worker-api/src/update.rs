@@ -36,6 +36,8 @@ pub enum Update {
         is_notification: bool,
         /// Whether more jobs of its action are due. This is only a hint.
         has_backlog: bool,
+        /// Whether the job is under a rate, so that a late start must be reported.
+        has_rate: bool,
         /// The [`parent_key`] of each ancestor that has submitted children, or is a workflow run and no step, outermost first.
         parents: Vec<String>,
     },

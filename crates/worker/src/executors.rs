@@ -7,6 +7,7 @@ use std::time::Duration;
 use stint_core::{Epoch, Exit};
 use stint_declare::{Action, Volume};
 use tokio::sync::{Semaphore, watch};
+use tokio::time::Instant;
 
 use crate::handover::{Files, format};
 use crate::host::proc::RunId;
@@ -112,6 +113,8 @@ async fn prepare(
             return after_failed_start(&context, &job, &attempt, failure, &mut orders).await;
         }
     };
+    // Fetching delays all jobs alike, so it does not bring their starts together.
+    context.rated_since = context.rated_since.map(|_| Instant::now());
     if let Some(code) = context.code.take() {
         let admitting = Box::pin(code.admit(&context, &fetched.job, &action));
         match orders::unless_stopped(admitting, &mut orders).await {

@@ -106,6 +106,9 @@ pub(crate) const FULL_DISK_GRACE: Duration = Duration::from_secs(5);
 /// Replicas accept 4 KiB on a full disk.
 pub(crate) const FULL_DISK_TAIL_BYTES: usize = 3 * 1024;
 
+/// How long a job under a rate may wait for its process without taking another turn. A commit varies as much.
+pub(crate) const RATED_START_DELAY_MAX: Duration = Duration::from_millis(50);
+
 /// The pause before retrying a failed append of output.
 pub(crate) const APPEND_RETRY_PAUSE: Duration = Duration::from_millis(200);
 

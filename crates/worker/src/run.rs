@@ -32,6 +32,7 @@ pub(crate) mod invocation;
 pub(crate) mod isolate;
 pub(crate) mod jobless;
 pub(crate) mod kept;
+pub(crate) mod late_start;
 pub(crate) mod launch;
 pub(crate) mod lease;
 pub(crate) mod orders;

@@ -159,6 +159,9 @@ func ServeWith[T any](hooks Hooks, handler func(context.Context, Run) (T, error)
 	}
 	isWarm := os.Getenv("STINT_REUSE") != ""
 	os.Unsetenv("STINT_REUSE")
+	if isWarm {
+		awaitTurn()
+	}
 	ctx, _ := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	go printStacksWhenStopped(ctx)
 	worker, run, known := takeSocket(), currentRun(), goroutines()

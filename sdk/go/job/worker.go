@@ -20,6 +20,18 @@ type workerSocket struct {
 	messages *json.Decoder
 }
 
+// awaitTurn tells a worker that has asked for it that the code is loaded, and waits until the first job may begin.
+func awaitTurn() {
+	if os.Getenv("STINT_READY") == "" {
+		return
+	}
+	os.Unsetenv("STINT_READY")
+	_, _ = os.Stdin.WriteString("ready\n") // After an error, the read fails too.
+	if _, err := os.Stdin.Read(make([]byte, 1)); err != nil {
+		os.Exit(1)
+	}
+}
+
 // takeSocket takes the worker's socket off os.Stdin, so that the handler does not read it.
 func takeSocket() workerSocket {
 	socket := workerSocket{os.Stdin, json.NewDecoder(os.Stdin)}

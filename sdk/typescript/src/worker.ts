@@ -41,6 +41,14 @@ export class ResultWriter {
   }
 }
 
+/** Tells a worker that has asked for it that the code is loaded, and waits until the first job may begin. */
+export function awaitTurn(): void {
+  if (!process.env.STINT_READY) return;
+  delete process.env.STINT_READY;
+  writeFileSync(0, "ready\n");
+  if (readLine() === undefined) process.exit(1);
+}
+
 /**
  * Reports a job's outcome, and loads and returns the next job's variables, if there is one. It blocks, so that no timer
  * runs between two leases.

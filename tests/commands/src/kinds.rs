@@ -30,7 +30,7 @@ kinds! {
         PutCron DeleteCron Fire PauseCron ResumeCron RunCron Backfill
         PutActionConfig DeleteActionConfig Declare Report ReportConditions SetCheckSecret TestNotifier
         PutSettings Compact Close ResetAdmin ResetAfterRecovery CreateToken RevokeToken Secrets
-        Members RemoteWorkers RaiseLevel ResetTime RedateJobs NumberChildren ReportWaits
+        Members RemoteWorkers RaiseLevel ResetTime RedateJobs NumberChildren ReportWaits ReportLateStart
     }
     backfill: BackfillChange { Start Extend Cancel Forget Dismiss }
     bulk: Bulk { Cancel Delete Retry Dismiss }

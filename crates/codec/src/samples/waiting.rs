@@ -34,10 +34,14 @@ pub(crate) fn key_commands() -> Vec<(&'static str, Command)> {
     let per_key = Some(PerKey { key, max_running: one, rate, is_ordered: true });
     let rule = Rule::Pool("tenants".to_owned(), Limit::default(), per_key);
     let changes = vec![DeclaredChange::PutRule(Box::new(rule))];
-    vec![(
-        "shared_key",
-        Command::Declare(Box::new(Declare { set: "shop".into(), revision: 1, changes })),
-    )]
+    let (worker, epoch, lease) = (worker_id(), Epoch(2), LeaseId(3));
+    vec![
+        (
+            "shared_key",
+            Command::Declare(Box::new(Declare { set: "shop".into(), revision: 1, changes })),
+        ),
+        ("report_late_start", Command::ReportLateStart { worker, epoch, job: JOB, lease }),
+    ]
 }
 
 pub(crate) fn hold_key() -> Vec<(&'static str, Command)> {

@@ -91,6 +91,7 @@ impl SpaceClass {
             | Command::Renew(_)
             | Command::ReportSaturation { .. }
             | Command::Claim { .. }
+            | Command::ReportLateStart { .. }
             | Command::GiveToken { .. }
             | Command::NumberChildren { .. }
             | Command::ReportWaits(_)

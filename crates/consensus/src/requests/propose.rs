@@ -52,6 +52,7 @@ fn is_idempotent(command: &Command) -> bool {
         | Command::EndWaits(_)
         | Command::ReportFullTeams(_)
         | Command::ResetTime(_)
+        | Command::ReportLateStart { .. }
         | Command::Compact(_) => false,
         Command::Tick
         | Command::Submit(_)

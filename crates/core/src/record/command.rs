@@ -112,6 +112,8 @@ pub enum Command {
         lease: LeaseId,
         progress: Progress,
     },
+    /// Counts a run against its rates again, because it has had to wait for its process since the claim.
+    ReportLateStart { worker: WorkerId, epoch: Epoch, job: JobId, lease: LeaseId },
     /// Registers the token with which a job's process can submit children.
     GiveToken {
         worker: WorkerId,

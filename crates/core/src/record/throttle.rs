@@ -209,11 +209,37 @@ impl Rate {
     /// Takes one token from a bucket, and returns its new [`Bucket::full_at_us`] and [`Bucket::opens_at`].
     pub(crate) fn take(&self, full_at_us: u64, now: Timestamp) -> (u64, Option<Timestamp>) {
         let full_at_us = full_at_us.max(micros(now)).saturating_add(self.interval_us());
-        let opens_at = (self.starts_left(full_at_us, now) == 0).then(|| {
+        (full_at_us, self.opens_at(full_at_us, now))
+    }
+
+    /// Updates a bucket for a start that comes `delay` after its claim, and returns how long the start must wait.
+    ///
+    /// It takes another token, even from an empty bucket. A delay that adds less than one start, or a tenth, to the burst
+    /// only postpones the refill, since the job would otherwise wait much longer than it has.
+    pub(crate) fn take_late(
+        &self,
+        full_at_us: &mut u64,
+        opens_at: &mut Option<Timestamp>,
+        delay: Span,
+        now: Timestamp,
+    ) -> Span {
+        let (interval_us, delay_us) = (self.interval_us(), delay.as_ms().saturating_mul(1_000));
+        let (cost_us, starts_at) = if delay_us / interval_us < (self.burst() / 10).max(1) {
+            (delay_us / self.burst(), None)
+        } else {
+            (interval_us, self.opens_at(*full_at_us, now))
+        };
+        *full_at_us = full_at_us.saturating_add(cost_us).max(self.take(0, now).0);
+        *opens_at = self.opens_at(*full_at_us, now).or(*opens_at);
+        starts_at.map_or_default(|at| at.since(now))
+    }
+
+    /// Returns the time of the next token of an empty bucket.
+    fn opens_at(&self, full_at_us: u64, now: Timestamp) -> Option<Timestamp> {
+        (self.starts_left(full_at_us, now) == 0).then(|| {
             let others_us = (self.burst() - 1).saturating_mul(self.interval_us());
             Timestamp::from_ms(full_at_us.saturating_sub(others_us).div_ceil(1_000))
-        });
-        (full_at_us, opens_at)
+        })
     }
 }
 

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::record::{ActionLimits, ActionName, Bucket, Limit, RuleKey, Timestamp};
+use crate::record::{ActionLimits, ActionName, Bucket, Limit, RuleKey, Span, Timestamp};
 use crate::state::WaitReason;
 
 #[derive(Debug, Clone, Eq, Default)]
@@ -201,6 +201,22 @@ impl Limiters {
                 self.opening.extend(limiter.bucket.opens_at.map(|opens_at| (opens_at, *at)));
             }
         }
+    }
+
+    /// Counts a start that comes `delay` after its claim, and returns how long it must wait for the action's rates.
+    pub(crate) fn count_late_start(&mut self, action: &str, delay: Span, now: Timestamp) -> Span {
+        let mut wait = Span::default();
+        for at in self.of_action.get(action).into_iter().flatten() {
+            let Limiter { limit, bucket, .. } = self.all.get_mut(at).expect("its limiters exist");
+            let Some(rate) = limit.rate else { continue };
+            if let Some(opens_at) = bucket.opens_at {
+                self.opening.remove(&(opens_at, *at));
+            }
+            wait =
+                wait.max(rate.take_late(&mut bucket.full_at_us, &mut bucket.opens_at, delay, now));
+            self.opening.extend(bucket.opens_at.map(|opens_at| (opens_at, *at)));
+        }
+        wait
     }
 
     /// Returns the earliest time at which an empty bucket gets a token.

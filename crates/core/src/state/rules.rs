@@ -232,6 +232,13 @@ impl State {
         self.queue.restore_keys(keys, last_turn);
     }
 
+    /// Checks whether a run of the action needs a [`crate::Command::ReportLateStart`] if it waits for its process.
+    pub fn counts_late_starts(&self, action: &str) -> bool {
+        self.level.supports(crate::Feature::KeyTurns)
+            && (self.limiters.limits_of(action).any(|it| it.rate.is_some())
+                || self.queue.keys.limits_of(action).any(|(_, it)| it.rate.is_some()))
+    }
+
     /// Returns the keys of the shared limits that an action uses.
     pub(crate) fn shared_keys<'a>(
         &'a self,

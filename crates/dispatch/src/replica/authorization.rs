@@ -18,6 +18,7 @@ pub(super) fn check(me: WorkerId, command: &Command) -> Result<(), String> {
         | Command::Claim { worker, .. }
         | Command::ReportSaturation { worker, .. }
         | Command::ReportProgress { worker, .. }
+        | Command::ReportLateStart { worker, .. }
         | Command::AppendLines { worker, .. }
         | Command::GiveToken { worker, .. }
         | Command::Finish { worker, .. }

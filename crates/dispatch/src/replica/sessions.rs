@@ -267,6 +267,7 @@ fn claimed(state: &State, job: &Arc<Job>) -> Update {
         job: job.worded(),
         is_notification: state.notification_of(job).is_some(),
         has_backlog: state.due_count_of(&job.spec.action) > 0,
+        has_rate: state.counts_late_starts(&job.spec.action),
         parents: parents(state, job),
     }
 }

@@ -135,7 +135,7 @@ impl Agent {
                 let previous = std::mem::replace(&mut series.current, next.run_id.lease);
                 self.series.continued.insert(previous);
                 let kept = self.series.kept.remove(&previous);
-                self.start_job(&next.job, next.kind, &next.parents, kept);
+                self.start_job(&next.job, next.kind, &next.parents, kept, None);
                 if !series.waiting.is_empty() && self.inventory.job(series.current).is_some() {
                     self.context.report(series.current, |report| report.has_successor = true);
                 }

@@ -113,6 +113,7 @@ fn deliver(agent: &mut Agent, lease: u64) {
         job,
         is_notification: false,
         has_backlog: true,
+        has_rate: false,
         parents: Vec::new(),
     });
 }

@@ -93,13 +93,13 @@ impl Agent {
                 self.offered =
                     self.work_request.take().map(|_| Share { max, is_exempt }).or(self.offered);
             }
-            Update::Claimed { job, is_notification, has_backlog, parents } => {
+            Update::Claimed { job, is_notification, has_backlog, has_rate, parents } => {
                 if self.accept_claimed(&job) {
                     let kind = if is_notification { Kind::Notification } else { Kind::Ordinary };
                     let is_held = self.hold(&job, kind, &parents);
                     self.in_flight.claim.on_job(&job.spec.action, has_backlog, is_held);
                     if !is_held {
-                        self.start_job(&job, kind, &parents, None);
+                        self.start_job(&job, kind, &parents, None, has_rate.then(Instant::now));
                     }
                 } else {
                     self.watch_adopted(&job);
@@ -224,6 +224,7 @@ impl Agent {
         kind: Kind,
         parents: &[String],
         kept: Option<Kept>,
+        rated_since: Option<Instant>,
     ) {
         let Some(attempt) = job.running_attempt() else { return };
         let run_id = RunId { lease: attempt.lease, job: job.id };
@@ -241,8 +242,8 @@ impl Agent {
             return;
         }
         let may_share = kind == Kind::Ordinary && attempt.traits.is_shared();
-        if !may_share || self.start_shared(run_id, job, parents).is_none() {
-            self.start_task(job, attempt, kind, parents, kept);
+        if !may_share || self.start_shared(run_id, job, parents, rated_since).is_none() {
+            self.start_task(job, attempt, kind, parents, kept, rated_since);
         }
     }
 
@@ -253,6 +254,7 @@ impl Agent {
         kind: Kind,
         parents: &[String],
         kept: Option<Kept>,
+        rated_since: Option<Instant>,
     ) {
         let run_id = RunId { lease: attempt.lease, job: job.id };
         let (sender, orders) = watch::channel(Orders::default());
@@ -263,6 +265,7 @@ impl Agent {
         let task = if let Some((action, rule)) = action {
             let mut context = self.context.configured(&self.config, rule);
             context.parent_results = self.parent_results(job, &action, parents);
+            context.rated_since = rated_since;
             self.start_command(context, claimed(), action, kind, kept, orders)
         } else if let Some((parameter, _)) = job.inputs().next() {
             let reason =

@@ -28,7 +28,7 @@ use crate::run::supply::{Source, Ticket};
 use crate::run::warm::{self, Warm};
 use crate::run::{
     Context, Lines, NotStarted, RunInputs, Running, deadline, disconnect_timeout, guard, hand_back,
-    launch, preload, stop_timeout,
+    late_start, launch, preload, stop_timeout,
 };
 
 mod follow;
@@ -78,6 +78,10 @@ pub(super) async fn run(
             (Source::New, None)
         };
         let (spare, warm) = (context.spare.generation(team), context.warm.generation(team));
+        if let Err(new) = await_turn(run, &source, orders).await {
+            source.release();
+            return Ok(new.exit_before_start());
+        }
         if let Some(started) = start_from(run, source, ticket.as_ref()).await? {
             break (started, ticket, spare, warm);
         }
@@ -116,6 +120,29 @@ pub(super) async fn run(
     }
     .follow(spare_generation, warm_generation, orders)
     .await)
+}
+
+/// Delays a job under a rate that has waited for `source`, unless that has yet to load.
+async fn await_turn(
+    run: &RunInputs,
+    source: &Source,
+    orders: &mut watch::Receiver<Orders>,
+) -> Result<(), Orders> {
+    let Some(since) = run.context.rated_since else { return Ok(()) };
+    if matches!(source, Source::New) && reports_load(run) {
+        return Ok(());
+    }
+    let turn = late_start::turn(&run.context, run.attempt.epoch, run.run_id(), since);
+    tokio::select! {
+        waited = orders::unless_stopped(Box::pin(turn), orders) => waited,
+        // Only a job that has a process can be handed over.
+        _ = run.context.parking.requested() => Ok(()),
+    }
+}
+
+/// Checks whether a new process is asked to say when it has loaded. For one that runs a single job, a rate counts its start.
+fn reports_load(run: &RunInputs) -> bool {
+    run.action.reuse > 1 || preload::is_enabled(&run.context, &run.action)
 }
 
 /// Gives the job to the process of the previous job in its series. Returns `None` if that does not fit, and has been retired.
@@ -174,9 +201,7 @@ fn start(run: &Arc<RunInputs>, source: Source) -> Result<Option<Started>, NotSta
     let (invocation, result_file) = match prepare(run) {
         Ok(prepared) => prepared,
         Err(error) => {
-            if let Source::Warm(idle) = source {
-                warm::retire(*idle);
-            }
+            source.release();
             return Err(error);
         }
     };
@@ -237,6 +262,8 @@ fn start_new(
     let files: Vec<_> = write_ends.into_iter().chain(input).collect();
     if preloads {
         invocation.environment.insert(preload::VARIABLE.to_owned(), "1".to_owned());
+    } else if run.context.rated_since.is_some() && reports_load(run) {
+        invocation.environment.insert(warm::READY_VARIABLE.to_owned(), "1".to_owned());
     }
     invocation.confinement.nice =
         invocation.confinement.nice.or_else(|| launch::default_nice(&run.context));

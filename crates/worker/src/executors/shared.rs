@@ -23,6 +23,7 @@ use crate::limits::UNREPORTED_RUNS_MAX;
 use crate::run::orders::Orders;
 use crate::run::{Context, Report};
 
+mod held;
 mod log;
 mod process;
 mod protocol;

@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use stint_core::{ActionName, JobId, JobResult, LeaseId, NewLines, Usage};
 use stint_declare::Action;
 use stint_worker_api::Cluster;
+use tokio::time::Instant;
 
 use super::code::Code;
 use super::disk_share::DiskShares;
@@ -97,6 +98,8 @@ pub(crate) struct Context {
     pub(crate) code: Option<Arc<Code>>,
     /// The number of the load that has admitted the job, or 0.
     pub(crate) code_load: u64,
+    /// The start of the job's wait for its process, if it is under a rate.
+    pub(crate) rated_since: Option<Instant>,
     /// The rule that the run must pass, if its action is declared and this worker restricts those.
     pub(crate) rule: Option<Arc<Rule>>,
     pub(crate) containers: Arc<Containers>,
@@ -153,6 +156,7 @@ impl Context {
             passed: config.passed.clone(),
             code: None,
             code_load: 0,
+            rated_since: None,
             rule: None,
             containers: Arc::new(config.containers.clone()),
             images: Arc::new(Images::new(&config.data_dir)),

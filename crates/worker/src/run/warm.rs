@@ -17,6 +17,7 @@ use stint_declare::Action;
 use stint_guardian::wire::Order;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
+use tokio::task::JoinSet;
 
 use super::retire::Retiring;
 use super::start::Guardian;
@@ -35,6 +36,12 @@ pub(crate) const VARIABLE: &str = "STINT_REUSE";
 /// The variable with the size of the largest result that a process may put in its reply, instead of the file.
 pub(crate) const INLINE_VARIABLE: &str = "STINT_INLINE_RESULT_BYTES";
 
+/// The variable that asks a process to send [`READY`] before its first job, and to wait for a newline.
+pub(crate) const READY_VARIABLE: &str = "STINT_READY";
+
+/// The reply of a process that has loaded its code.
+const READY: &[u8] = b"ready\n";
+
 /// The reply of a process that has loaded its code and can fork.
 pub(super) const PRELOADED: &[u8] = b"preloaded\n";
 
@@ -45,6 +52,8 @@ pub(crate) struct Warm {
     retiring: Arc<Retiring>,
     socket: UnixStream,
     unsent: Vec<u8>,
+    /// The task that must end before `unsent` is written, if any.
+    pub(crate) turn: JoinSet<()>,
     received: Vec<u8>,
     state: WarmState,
 }
@@ -193,6 +202,7 @@ impl Warm {
             retiring: Arc::clone(&run.context.retiring),
             socket: UnixStream::from_std(ours)?,
             unsent: Vec::new(),
+            turn: JoinSet::new(),
             received: Vec::new(),
             state: WarmState::Working,
         };
@@ -243,13 +253,13 @@ impl Warm {
         self.state == WarmState::Replied
     }
 
-    /// Returns whether the reply offers forks, instead of ending the job.
-    pub(crate) fn has_preloaded(&self) -> bool {
-        self.received == PRELOADED
+    /// Returns whether the reply says that the code is loaded, instead of ending the job.
+    pub(crate) fn has_loaded(&self) -> bool {
+        self.received == PRELOADED || self.received == READY
     }
 
-    /// Tells a process that has preloaded to run its job itself.
-    pub(crate) fn decline_forks(&mut self) {
+    /// Tells a process that has loaded to run its job itself.
+    pub(crate) fn begin_first_job(&mut self) {
         self.send(b"\n".to_vec());
     }
 
@@ -275,6 +285,7 @@ impl Warm {
             retiring: Arc::clone(&context.retiring),
             socket,
             unsent,
+            turn: JoinSet::new(),
             received,
             state,
         })
@@ -293,6 +304,7 @@ impl Warm {
     }
 
     async fn exchange(&mut self) -> io::Result<WarmState> {
+        self.turn.join_next().await;
         while !self.unsent.is_empty() {
             let count = self.socket.write(&self.unsent).await?;
             self.unsent.drain(..count);

@@ -81,12 +81,18 @@ def add_to_path(*, is_first: bool) -> None:
 def run_jobs(target: Program) -> int:
     """Runs the job that the environment describes and, in a reused process, the following ones."""
     worker = take_socket() if os.environ.pop("STINT_REUSE", "") else None
+    is_awaited = os.environ.pop("STINT_READY", "")
     # All jobs share one event loop, so that module state such as a connection pool stays usable.
     with asyncio.Runner() as runner:
         try:
             process = Process(target, runner, is_reused=worker is not None)
         except Exception as error:
             return report_failure(error)
+        if worker and is_awaited:
+            worker.write(b"ready\n")
+            worker.flush()
+            if not worker.readline():
+                return 1
         print_stacks_on_sigterm()
         process.fail_early_exits()
         while True:

@@ -260,7 +260,8 @@ impl Generator<'_> {
 
     pub(super) fn report(&mut self) {
         let Held { worker, epoch, job, lease } = self.some_run();
-        self.propose(match self.below(3) {
+        self.propose(match self.below(4) {
+            3 => Command::ReportLateStart { worker, epoch, job, lease },
             0 => {
                 let percent = self.maybe(2, || narrow(self.index(102)));
                 let message = self.text(Progress::MESSAGE_BYTES_MAX);

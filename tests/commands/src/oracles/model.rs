@@ -123,6 +123,7 @@ impl Model {
             | Command::Renew(_)
             | Command::NumberChildren { .. }
             | Command::ReportWaits(_)
+            | Command::ReportLateStart { .. }
             | Command::Correct { .. }
             | Command::ForceCancel { .. }
             | Command::StartMaintenance(_)

@@ -23,8 +23,8 @@ impl Command {
         if let Self::ReportWaits(_) = self {
             return Some(Feature::StoredWaits);
         }
-        if let Self::Declare(new) = self
-            && new.changes.iter().any(needs_key_turns)
+        if matches!(self, Self::ReportLateStart { .. })
+            || matches!(self, Self::Declare(new) if new.changes.iter().any(needs_key_turns))
         {
             return Some(Feature::KeyTurns);
         }

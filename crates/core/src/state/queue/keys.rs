@@ -9,7 +9,9 @@ use std::sync::Arc;
 use super::keyed::{Key, Keyed, LaneId, Move};
 use super::order::with_turn;
 use super::{Order, Queue, QueuedJob, Ranking};
-use crate::record::{ActionName, Job, KeyRecord, KeyRecords, PerKey, RuleKey, Timestamp, limits};
+use crate::record::{
+    ActionName, Job, KeyRecord, KeyRecords, PerKey, RuleKey, Span, Timestamp, limits,
+};
 use crate::state::Shape;
 
 /// The action or shared limit that has a key.
@@ -191,6 +193,21 @@ impl Queue {
                 }
             });
         }
+    }
+
+    /// Counts a start that comes `delay` after its claim, and returns how long it must wait for the rates of its keys.
+    pub(crate) fn count_late_start(&mut self, job: &Job, delay: Span, now: Timestamp) -> Span {
+        let mut wait = Span::default();
+        for (scope, number) in self.keys.numbers_of(job) {
+            let Some(rate) = self.keys.scopes.get(&scope).and_then(|it| it.limit.rate) else {
+                continue;
+            };
+            self.change_key(&scope, number, |Key { record, .. }, _| {
+                let KeyRecord { full_at_us, opens_at, .. } = record;
+                wait = wait.max(rate.take_late(full_at_us, opens_at, delay, now));
+            });
+        }
+        wait
     }
 
     /// Keeps all jobs that share a key with this one from starting before `until`. `None` ends their holds.

@@ -85,6 +85,7 @@ impl Names {
                 };
                 answers.iter().map(describe).collect::<Vec<_>>().join(", ")
             }
+            Reply::StartAfter(wait) => format!("ok: start after {} ms", wait.as_ms()),
             Reply::Numbered(numbers) => format!("ok: {numbers:?}"),
             Reply::SubmittedAll(jobs) => format!("ok: {} jobs", jobs.len()),
             Reply::Finished(answers) | Reply::Renewed(answers) => {

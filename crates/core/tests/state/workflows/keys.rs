@@ -5,7 +5,7 @@ use std::num::NonZeroU32;
 use stint_core::{
     ActionLimits, Command, DeclaredChange, ExitCause, Feature, Incarnation, JobId, JobSpec,
     KeyPart, KeyWait, Level, Limit, NewJob, Parent, PerKey, Previous, Rate, Refusal, Registration,
-    Rule, Span, Status, TimeReset, Timestamp, WaitReason,
+    Reply, Rule, Span, Status, TimeReset, Timestamp, WaitReason,
 };
 
 use super::cluster::{Cluster, FLOW, WORK, parameter, put_workflow, step, worker};
@@ -163,6 +163,40 @@ fn a_bucket_outlasts_a_rename_and_a_reset_of_time() {
         assert_eq!(cluster.key_wait(second), Some(KeyWait::Rate(Timestamp::from_ms(3_605_000))));
         cluster.wait(3_600_000);
         assert_eq!(cluster.claimed_ids(), [second]);
+    }
+}
+
+#[test]
+fn late_starts_take_the_next_tokens() {
+    // Five jobs are claimed 200 ms apart, and the last one just before their process has loaded.
+    for (burst, expected) in [(1, [200, 400, 600, 800, 0]), (100, [0; 5])] {
+        let burst = NonZeroU32::new(burst);
+        let rate = Some(Rate { count: NonZeroU32::MIN, per: Span::from_ms(200), burst });
+        let limits = ActionLimits { own: Limit { max_running: None, rate }, ..Default::default() };
+        for limit in
+            [own(WORK, PerKey { rate, ..hourly() }), rule(Rule::Limits(WORK.into(), limits))]
+        {
+            let mut cluster = Cluster::new();
+            cluster.declare(vec![limit]);
+            let jobs = [(); 5].map(|()| {
+                cluster.wait(200);
+                let job = cluster.start_for(WORK, "a");
+                assert_eq!(cluster.claimed_ids(), [job]);
+                job
+            });
+            let waits = jobs.map(|job| {
+                let run = cluster.job(job).running_attempt().expect("it runs").clone();
+                let (worker, epoch, lease) = (run.worker, run.epoch, run.lease);
+                cluster.ok(Command::ReportLateStart { worker, epoch, job, lease })
+            });
+            assert_eq!(waits, expected.map(|ms| Reply::StartAfter(Span::from_ms(ms))));
+            let next = cluster.start_for(WORK, "a");
+            cluster.wait(expected[3]);
+            assert_eq!(cluster.claimed_ids().is_empty(), expected[3] > 0);
+            cluster.wait(200);
+            cluster.claim();
+            assert_eq!(cluster.job(next).status, Status::Running);
+        }
     }
 }
 

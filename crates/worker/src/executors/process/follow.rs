@@ -6,7 +6,7 @@ use std::time::Duration;
 use stint_core::{Exit, ExitCause, JobResult, LeaseId, Usage};
 use stint_guardian::wire::{ProcessExit, Termination};
 use tokio::sync::watch;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::fork::{self, Loading};
 use super::supervisor::{Interruption, Supervisor};
@@ -23,7 +23,7 @@ use crate::run::pool::Generation;
 use crate::run::stop::Stop;
 use crate::run::supply::Ticket;
 use crate::run::warm::{self, Warm};
-use crate::run::{Context, RunInputs, RunOutcome, Running, SIGKILL, conclude, exit};
+use crate::run::{Context, RunInputs, RunOutcome, Running, SIGKILL, conclude, exit, late_start};
 
 /// The failure reason for a job that the kernel's OOM killer has killed.
 const OUT_OF_MEMORY: &str = "out of memory: the kernel killed the job at the action's `memory` limit, or because the host ran low on memory";
@@ -308,7 +308,10 @@ impl ProcessRun<'_> {
             match supervisor.supervise(self.warm.as_mut(), &mut self.stop, orders, lines).await {
                 Ok(ended) => return Some(ended),
                 Err(Interruption::Park(permit)) => self.park(permit).await?,
-                Err(Interruption::Preloaded) => Box::pin(self.move_to_fork()).await,
+                Err(Interruption::Loaded) => {
+                    Box::pin(self.move_to_fork()).await;
+                    self.take_turn();
+                }
             }
         };
         let was_signaled = self.stop.cause() != ExitCause::Own;
@@ -333,7 +336,16 @@ impl ProcessRun<'_> {
             }
             ticket.give_up_preload();
         }
-        warm.decline_forks();
+        warm.begin_first_job();
+    }
+
+    /// Delays a job under a rate whose process has just loaded. Its deadline is running, so it keeps half of the time left.
+    fn take_turn(&mut self) {
+        let Some((run, warm)) = self.inputs.zip(self.warm.as_mut()) else { return };
+        let Some(since) = run.context.rated_since else { return };
+        let turn = late_start::turn(&run.context, run.attempt.epoch, run.run_id(), since);
+        let left = self.stop.deadline().map_or(Duration::MAX, |at| at - Instant::now());
+        warm.turn.spawn(async move { timeout(left / 2, turn).await.unwrap_or_default() });
     }
 
     async fn wait_for_background_processes(

@@ -31,8 +31,8 @@ pub(super) struct Supervisor<'a> {
 /// The reason why supervision has paused before the end of a run.
 pub(super) enum Interruption {
     Park(ParkPermit),
-    /// The process has loaded its code, and waits for a request to fork.
-    Preloaded,
+    /// The process has loaded its code, and waits for a request to fork or to begin.
+    Loaded,
 }
 
 impl<'a> Supervisor<'a> {
@@ -68,11 +68,11 @@ impl<'a> Supervisor<'a> {
             tokio::select! {
                 biased;
                 reply = Warm::reply(warm.as_deref_mut()) => {
-                    if !warm.as_deref().is_some_and(Warm::has_preloaded) {
+                    if !warm.as_deref().is_some_and(Warm::has_loaded) {
                         return Ok((has_lease, self.outcome_of_reply(reply, stop)));
                     }
                     if kill_deadline.is_none() {
-                        return Err(Interruption::Preloaded);
+                        return Err(Interruption::Loaded);
                     }
                 }
                 report = self.process.next_report() => if let Some(outcome) = RunOutcome::of_report(report, self.records, self.run_id) {

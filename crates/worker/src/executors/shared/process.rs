@@ -11,24 +11,25 @@ use tokio::net::UnixStream;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
+use super::held::HeldRows;
 use super::log::ProcessLog;
 use super::protocol::{self, Message};
 use super::row::{NewRow, Row};
 use super::start::Settings;
-use super::table::Table;
+use super::table::{EndedRow, Table};
 use super::{Event, INPUTS_MAX, Input, Link};
 use crate::handover::{Files, format};
 use crate::host::orphans::RunRecords;
 use crate::host::wait::{next, sleep_until};
 use crate::limits::{KILL_TIMEOUT, SHARED_IDLE_TIMEOUT, SOCKET_BUFFER_BYTES};
 use crate::output::Output;
-use crate::run::RunOutcome;
 use crate::run::handle::{Descendants, clean_up, wait_until_gone};
 use crate::run::input::InputFiles;
 use crate::run::jobless::Jobless;
 use crate::run::parking::ParkPermit;
 use crate::run::start::Guardian;
 use crate::run::stop::Stop;
+use crate::run::{Report, RunOutcome};
 
 pub(super) struct SharedProcess {
     guardian: Guardian,
@@ -45,6 +46,7 @@ pub(super) struct SharedProcess {
     files: InputFiles,
     /// The task that ends when the settings are outdated. It is empty once the process gets no more jobs.
     watch: JoinSet<()>,
+    held: HeldRows,
 }
 
 /// The reason why the exchange has ended.
@@ -75,6 +77,7 @@ impl SharedProcess {
             user: settings.invocation.account.as_ref().map(|account| account.uid),
             files,
             watch: JoinSet::new(),
+            held: HeldRows::default(),
         };
         process.watch.spawn(settings.until_outdated());
         Ok(process)
@@ -91,6 +94,9 @@ impl SharedProcess {
         let is_evicted = roots.is_evicted(id.lease);
         roots.remove(id.lease);
         self.close(&link);
+        for row in std::mem::take(&mut self.held).rows.into_values() {
+            link.send(Event::Returned(row));
+        }
         let (outcome, how) = match end {
             End::Retired => {
                 table.context.records.keep(id.lease);
@@ -131,6 +137,12 @@ impl SharedProcess {
             if table.has_stuck_job {
                 self.close(link);
             }
+            // Only a job that the process has can be handed over.
+            while permit.is_some()
+                && let Some((_, row)) = self.held.rows.pop_first()
+            {
+                self.start(table, &row, now);
+            }
             let may_park = permit.is_some() && table.settle(now) && !table.rows.is_empty();
             link.send_ended(table);
             if let Some(permit) = permit.take_if(|_| may_park) {
@@ -165,6 +177,7 @@ impl SharedProcess {
                         return End::Kill(format!("was killed, because it sent {what}"));
                     }
                 }
+                row = self.held.next() => self.start(table, &row, Instant::now()),
                 done = next(&mut table.tasks) => table.on_done(done, Instant::now()),
                 outcome = outcome_of(&self.guardian, &table.context.records) => return End::Exited(outcome),
                 () = self.log.copy() => {}
@@ -185,11 +198,23 @@ impl SharedProcess {
         }
     }
 
-    fn on_input(&self, table: &mut Table, input: Input, now: Instant) {
+    fn on_input(&mut self, table: &mut Table, input: Input, now: Instant) {
         match input {
-            Input::Start(row) => table.start(&row, self.user, self.log.output.mask(), now),
+            Input::Start(row) => {
+                if let Some(row) = self.held.hold(&table.context, table.epoch, row) {
+                    self.start(table, &row, now);
+                }
+            }
+            Input::Order(lease, orders) if self.held.rows.remove(&lease).is_some() => {
+                let (exit, report) = (orders.exit_before_start(), Report::default());
+                table.ended.push(EndedRow { lease, exit, report });
+            }
             Input::Order(lease, orders) => table.order(lease, orders, now),
         }
+    }
+
+    fn start(&self, table: &mut Table, row: &NewRow, now: Instant) {
+        table.start(row, self.user, self.log.output.mask(), now);
     }
 
     fn on_written(&mut self, table: &mut Table, count: usize) {
@@ -210,6 +235,7 @@ impl SharedProcess {
             if let (true, Message::Output(stream, _)) = (self.merges_stderr, &mut message) {
                 *stream = Stream::Out;
             }
+            self.held.set_ready();
             table.receive(lease, message, now);
         }
         self.received.drain(..self.received.len() - rest.len());
@@ -278,6 +304,7 @@ impl SharedProcess {
             user: None,
             files: InputFiles(saved.inputs),
             watch: JoinSet::new(),
+            held: HeldRows::default(),
         })
     }
 }
