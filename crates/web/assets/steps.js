@@ -19,6 +19,7 @@ import { counted, number } from "./format.js";
  * @typedef {object} Approval
  * @property {string} [message]
  * @property {string} [timesOutAt]
+ * @property {boolean} [needsResult]
  *
  * @typedef {object} Definition
  * @property {string} name
