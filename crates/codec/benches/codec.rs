@@ -55,7 +55,7 @@ fn commands() -> [(&'static str, Command); 3] {
     [
         ("submit", submit),
         ("claim", Command::claim(worker, Epoch(1), 64)),
-        ("finish of 64", Command::Finish { worker, epoch: Epoch(1), runs }),
+        ("finish of 64", Command::Finish { worker, epoch: Epoch(1), runs, claim: None }),
     ]
 }
 

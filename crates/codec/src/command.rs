@@ -146,7 +146,7 @@ oneof! {
         GiveToken { worker, epoch, job, lease, hash, submits } => GiveToken(GiveToken),
         NumberChildren { run with RUN, submissions } => NumberChildren(NumberChildren),
         ReportWaits(waits) => ReportWaits(ReportWaits),
-        Finish { worker, epoch, runs } => Finish(Finish),
+        Finish { worker, epoch, runs, claim } => Finish(Finish),
         Leave { worker, epoch } => Leave(WorkerRef),
         Expire { worker, epoch, renewal } => Expire(Expire),
         Disconnect(command) => Disconnect,
@@ -209,6 +209,19 @@ fn encode_claim(worker: u64, epoch: u64, scope: &ClaimScope) -> Case {
 
 fn decode_claim(worker: u64, epoch: u64, scope: ClaimScope) -> Decoded<Command> {
     Ok(Command::Claim { worker: from_wire(worker)?, epoch: from_wire(epoch)?, scope })
+}
+
+convert! {
+    ClaimScope => pb::NextClaim {
+        |scope| match scope {
+            Self::Any { max, lengths } => pb::NextClaim { max: *max, lengths: lengths.clone(), exemption: None },
+            Self::Exempt(exemption) => pb::NextClaim { exemption: exemption.to_wire(), ..pb::NextClaim::default() },
+        },
+        |wire| match wire.exemption {
+            None => Ok(Self::Any { max: wire.max, lengths: wire.lengths }),
+            Some(exemption) => from_wire(exemption).map(Self::Exempt),
+        },
+    }
 }
 
 record! {

@@ -261,6 +261,24 @@ fn each_scope_of_a_claim_has_its_own_message() {
 }
 
 #[test]
+fn results_can_have_each_scope_of_a_claim() {
+    let (at, worker) = (Timestamp::from_ms(1), WorkerId::new(5).unwrap());
+    let series = ClaimScope::Any { max: 2, lengths: [("a".to_owned(), 9)].into() };
+    let exempt = ClaimScope::Exempt(Exemption { max: 2, first_runs_max: 1 });
+    for (scope, expected) in [
+        (ClaimScope::up_to(0), "080510032200"),
+        (series, "080510032209080212050a01611009"),
+        (exempt, "0805100322061a0408021001"),
+    ] {
+        let finish = Command::Finish { worker, epoch: Epoch(3), runs: vec![], claim: Some(scope) };
+        let bytes = stamp(at, &encode_command(&finish));
+        assert!(hex::encode(&bytes).contains(expected), "{}", hex::encode(&bytes));
+        assert_eq!(crate::level_of(&bytes), Ok(Level::new(10)));
+        assert_eq!(decode_proposal(&bytes), Ok((at, finish)));
+    }
+}
+
+#[test]
 fn maintenance_matches_the_golden_file() {
     let commands = samples::maintenance::commands();
     assert_golden(MAINTENANCE, &of_level(Level::new(8), commands, &samples::maintenance::parts()));

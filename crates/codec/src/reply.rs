@@ -21,8 +21,12 @@ pub fn encode_answer(answer: &Result<Reply, Refusal>) -> Vec<u8> {
         Ok(Reply::Reconnected { last_lease }) => Wire::Reconnected(last_lease.0),
         Ok(Reply::Claimed { count }) => Wire::Claimed(*count),
         Ok(Reply::LinesAppended { line_count }) => Wire::LinesAppended(*line_count),
-        Ok(Reply::Finished(runs)) => Wire::Finished(pb::FinishAnswers { runs: runs.to_wire() }),
-        Ok(Reply::Renewed(all)) => Wire::Renewed(pb::FinishAnswers { runs: all.to_wire() }),
+        Ok(Reply::Finished { runs, claimed }) => {
+            Wire::Finished(pb::FinishAnswers { runs: runs.to_wire(), claimed: *claimed })
+        }
+        Ok(Reply::Renewed(all)) => {
+            Wire::Renewed(pb::FinishAnswers { runs: all.to_wire(), claimed: 0 })
+        }
         Ok(Reply::SubmittedAll(jobs)) => Wire::SubmittedAll(jobs.to_wire()),
         Ok(Reply::Bulk(jobs)) => Wire::Bulk(pb::BulkAnswers { jobs: jobs.to_wire() }),
         Ok(Reply::Numbered(all)) => Wire::Numbered(pb::ChildNumbers { numbers: all.clone() }),
@@ -43,7 +47,7 @@ pub fn decode_answer(bytes: &[u8]) -> Decoded<Result<Reply, Refusal>> {
         Wire::Reconnected(last) => Reply::Reconnected { last_lease: from_wire(last)? },
         Wire::Claimed(count) => Reply::Claimed { count },
         Wire::LinesAppended(line_count) => Reply::LinesAppended { line_count },
-        Wire::Finished(answers) => Reply::Finished(from_wire(answers.runs)?),
+        Wire::Finished(all) => Reply::Finished { runs: from_wire(all.runs)?, claimed: all.claimed },
         Wire::Renewed(answers) => Reply::Renewed(from_wire(answers.runs)?),
         Wire::SubmittedAll(answers) => Reply::SubmittedAll(from_wire(answers)?),
         Wire::Bulk(answers) => Reply::Bulk(from_wire(answers.jobs)?),

@@ -372,6 +372,7 @@ fn job_commands() -> Vec<Command> {
                 exit(ExitCause::CouldNotStart("no such file".to_owned())),
                 exit(ExitCause::AskedToWait(Span::from_ms(2_500))),
             ],
+            claim: None,
         },
         Command::Leave { worker, epoch },
         Command::Expire { worker, epoch, renewal: 12 },

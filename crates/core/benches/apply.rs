@@ -144,7 +144,7 @@ impl Bench {
     }
 
     fn finish(&mut self, runs: Vec<Finished>) -> Outcome {
-        self.apply(Command::Finish { worker: self.worker, epoch: EPOCH, runs })
+        self.apply(Command::Finish { worker: self.worker, epoch: EPOCH, runs, claim: None })
     }
 }
 

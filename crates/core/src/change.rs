@@ -79,7 +79,19 @@ impl State {
     }
 
     /// Like [`Self::apply`], with another budget. Tests use a small one to split the consequences of every command.
-    pub fn apply_within(&mut self, at: Timestamp, command: Command, budget: Budget) -> Outcome {
+    pub fn apply_within(&mut self, at: Timestamp, mut command: Command, budget: Budget) -> Outcome {
+        let claim = command.take_claim();
+        let mut outcome = self.apply_one(at, command, budget);
+        // The claim sees all that follows from the results, as if it had the next entry.
+        if let Some(claim) = claim.filter(|_| outcome.reply.is_ok()) {
+            let Outcome { reply, events } = self.apply_one(at, claim, budget);
+            outcome.reply = outcome.reply.map(|it| it.with_claim(&reply));
+            outcome.events.extend(events);
+        }
+        outcome
+    }
+
+    fn apply_one(&mut self, at: Timestamp, command: Command, budget: Budget) -> Outcome {
         self.meter = Meter::new((!self.level.replays(OldRule::NoBudget)).then_some(budget));
         let mut events = Events::new();
         let before = self.now;
@@ -170,7 +182,7 @@ impl State {
                 family::number_children(self, run, &submissions)
             }
             Command::ReportWaits(waits) => loan::report(self, events, waits),
-            Command::Finish { worker, epoch, runs } => {
+            Command::Finish { worker, epoch, runs, .. } => {
                 finish::finish(self, events, worker, epoch, runs)
             }
             Command::Leave { worker, epoch } => lease::leave(self, events, worker, epoch),

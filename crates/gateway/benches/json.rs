@@ -86,7 +86,7 @@ impl Bench {
             output: None,
             error_line: None,
         }];
-        let finish = Command::Finish { worker: self.worker, epoch: EPOCH, runs };
+        let finish = Command::Finish { worker: self.worker, epoch: EPOCH, runs, claim: None };
         let ended = self
             .apply(finish)
             .into_iter()

@@ -107,7 +107,7 @@ pub(crate) struct Agent {
     /// The offer that the dispatcher has just made.
     offered: Option<Share>,
 
-    proposals: JoinSet<Vec<ProposalResult>>,
+    proposals: JoinSet<ProposalResult>,
     in_flight: InFlight,
     /// After a failed proposal, only renewals are proposed until this time.
     paused_until: Option<Instant>,
@@ -173,7 +173,7 @@ struct SearchResult {
 /// An event that wakes the agent.
 enum Wake {
     Updates(Vec<Update>),
-    Proposed(Vec<ProposalResult>),
+    Proposed(ProposalResult),
     RunEnded(Id, Result<Option<Exit>, JoinError>),
     Shared(Vec<(RunId, Event)>),
     SearchResult(SearchResult),
@@ -309,7 +309,7 @@ impl Agent {
         match wake {
             Wake::Updates(batch) if batch.is_empty() => self.on_fatal_error(Error::ReplicaStopped),
             Wake::Updates(batch) => batch.into_iter().for_each(|update| self.on_update(update)),
-            Wake::Proposed(all) => all.into_iter().for_each(|one| self.on_proposal_result(one)),
+            Wake::Proposed(result) => self.on_proposal_result(result),
             Wake::RunEnded(task, result) => self.on_run_ended(task, result),
             Wake::Shared(all) => all.into_iter().for_each(|(id, it)| self.on_shared_event(id, it)),
             Wake::SearchResult(result) => self.on_search_result(result),

@@ -275,7 +275,9 @@ impl Coverage {
     fn see_reply(&mut self, reply: &Reply) {
         self.see_name("", reply);
         let refusals: Vec<_> = match reply {
-            Reply::Finished(all) => all.iter().filter_map(|one| one.as_ref().err()).collect(),
+            Reply::Finished { runs: all, .. } => {
+                all.iter().filter_map(|one| one.as_ref().err()).collect()
+            }
             Reply::Bulk(all) => all.iter().filter_map(|one| one.as_ref().err()).collect(),
             _ => Vec::new(),
         };

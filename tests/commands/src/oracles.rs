@@ -109,6 +109,8 @@ impl Oracles {
         let Some(before) = before else { return };
         if outcome.reply.is_err() {
             expect(promises::check_refusal_is_noop(before, input, outcome, after));
+        } else if let Command::Finish { .. } = command {
+            expect(promises::check_claim_after_results(before, input, outcome, after));
         } else if is_idempotent(command)
             && !is_pending
             && !is_key_freed(command, outcome, after)

@@ -239,7 +239,7 @@ impl World {
                 output,
                 error_line,
             }];
-            self.apply(Command::Finish { worker: run.worker, epoch: run.epoch, runs });
+            self.apply(Command::Finish { worker: run.worker, epoch: run.epoch, runs, claim: None });
             self.woken.insert(run.worker);
         }
     }

@@ -14,7 +14,8 @@ const RECENT: usize = 60;
 
 /// Returns the command of an entry, if it is one that a worker or the leader would repeat.
 pub(crate) fn repeatable(entry: &[u8]) -> Option<Command> {
-    let (_, command, _) = stint_codec::decode_audited(entry).expect("the entry was applied");
+    let (_, mut command, _) = stint_codec::decode_audited(entry).expect("the entry was applied");
+    command.take_claim();
     let is_repeatable = matches!(
         command,
         Command::Register(_)
@@ -81,7 +82,8 @@ fn overtaken_results(state: &State) -> Vec<Command> {
             };
             let worker = attempt.worker;
             let epochs = state.worker(worker).map(|it| it.epoch).into_iter().chain([attempt.epoch]);
-            let finish = |epoch| Command::Finish { worker, epoch, runs: vec![run.clone()] };
+            let finish =
+                |epoch| Command::Finish { worker, epoch, runs: vec![run.clone()], claim: None };
             results.extend(epochs.map(finish));
         }
     }

@@ -14,7 +14,7 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
     let runs = vec![Finished { error_line: Some("refused".to_owned()), ..exit(ExitCause::Own) }];
     let extra = Some(Box::new(NewJobExtra { is_only_retry: true, ..NewJobExtra::default() }));
     vec![
-        ("error_line", Command::Finish { worker: worker_id(), epoch: Epoch(3), runs }),
+        ("error_line", Command::Finish { worker: worker_id(), epoch: Epoch(3), runs, claim: None }),
         (
             "only_retry",
             Command::Submit(NewJob { extra, ..NewJob::new(JOB, 3, JobSpec::of("receipt")) }),

@@ -17,7 +17,7 @@ const DELAY: Span = Span::from_ms(1_500);
 
 pub(crate) fn commands() -> Vec<(&'static str, Command)> {
     let (worker, epoch, lease, hash) = (worker_id(), Epoch(3), LeaseId(7), TokenHash([8; 32]));
-    let finish = |cause| Command::Finish { worker, epoch, runs: vec![exit(cause)] };
+    let finish = |cause| Command::Finish { worker, epoch, runs: vec![exit(cause)], claim: None };
     let new = NewJob::new(JOB, 3, JobSpec::of("receipt"));
     let extra = NewJobExtra {
         is_restricted: false,
@@ -103,7 +103,15 @@ pub(crate) fn defaults() -> (Vec<(&'static str, Command)>, Parts) {
             ("number_children", number),
             ("share_set", share),
             ("correct", Command::Correct { job: JOB, parameters }),
-            ("finish", Command::Finish { worker: worker_id(), epoch: Epoch(2), runs: vec![run] }),
+            (
+                "finish",
+                Command::Finish {
+                    worker: worker_id(),
+                    epoch: Epoch(2),
+                    runs: vec![run],
+                    claim: None,
+                },
+            ),
             ("fire", Command::Fire(vec![firing])),
         ],
         parts,

@@ -19,7 +19,7 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
             "prefetch",
             Command::Declare(Box::new(Declare { set: "shop".into(), revision: 2, changes })),
         ),
-        ("unstarted", Command::Finish { worker: worker_id(), epoch: Epoch(3), runs }),
+        ("unstarted", Command::Finish { worker: worker_id(), epoch: Epoch(3), runs, claim: None }),
     ]
 }
 

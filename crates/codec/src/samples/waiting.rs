@@ -50,7 +50,7 @@ pub(crate) fn hold_key() -> Vec<(&'static str, Command)> {
     let (job, lease) = (JOB, LeaseId(3));
     let runs =
         vec![Finished { job, lease, exit, result, result_encoding, usage, output, error_line }];
-    vec![("hold_key", Command::Finish { worker: worker_id(), epoch: Epoch(2), runs })]
+    vec![("hold_key", Command::Finish { worker: worker_id(), epoch: Epoch(2), runs, claim: None })]
 }
 
 pub(crate) fn key_parts() -> Parts {

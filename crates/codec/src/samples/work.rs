@@ -44,7 +44,10 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
         ("values", Command::Offer(Box::new(offer))),
         ("step_encodings", Command::Offer(Box::new(with_step))),
         ("concurrency", Command::Offer(Box::new(shared))),
-        ("interrupted", Command::Finish { worker: worker_id(), epoch: Epoch(3), runs }),
+        (
+            "interrupted",
+            Command::Finish { worker: worker_id(), epoch: Epoch(3), runs, claim: None },
+        ),
         ("dismiss_dates", Command::Backfill(Box::new(dismiss))),
     ]
 }

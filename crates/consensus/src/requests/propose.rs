@@ -15,7 +15,7 @@ use stint_codec::{
     with_origin,
 };
 use stint_core::{
-    Command, Refusal, RemoteWorkerRefusal, RemoteWorkersChange, Reply, SecretsChange,
+    Command, Feature, Refusal, RemoteWorkerRefusal, RemoteWorkersChange, Reply, SecretsChange,
 };
 use stint_failpoint::failpoint;
 use stint_proto::peer::v1 as pb;
@@ -40,6 +40,7 @@ use crate::requests::memory::WorkSource;
 fn is_idempotent(command: &Command) -> bool {
     match command {
         Command::Secrets(change) => matches!(**change, SecretsChange::Put { .. }),
+        Command::Finish { claim, .. } => claim.is_none(),
         Command::Claim { .. }
         | Command::DeleteCron { .. }
         | Command::DeleteActionConfig { .. }
@@ -81,7 +82,6 @@ fn is_idempotent(command: &Command) -> bool {
         | Command::ReportSaturation { .. }
         | Command::ReportProgress { .. }
         | Command::AppendLines { .. }
-        | Command::Finish { .. }
         | Command::Leave { .. }
         | Command::Expire { .. }
         | Command::PutCron(_)
@@ -113,6 +113,14 @@ impl Requests {
         origin: Option<&'a Origin>,
     ) -> BoxFuture<'a, Result<Result<Reply, Refusal>, Error>> {
         Box::pin(async move {
+            // Until the level rises, a worker's results and its next claim are two entries of one commit.
+            if !self.level().supports(Feature::SharedProcesses)
+                && let Some(claim) = command.take_claim()
+            {
+                let (finished, claimed) = tokio::join!(biased; self.propose(command, origin), self.propose(claim, origin));
+                let claimed = claimed?;
+                return Ok(finished?.map(|reply| reply.with_claim(&claimed)));
+            }
             self.wait_for_output_queue(&command).await?;
             let started = Instant::now();
             let cutoff = self.limit_output(&mut command).await?;

@@ -109,7 +109,7 @@ impl Requests {
 
     /// Makes the failures of a team without storage final, because each retry stores the parameters again.
     pub(super) async fn limit_retries(&self, command: &mut Command) {
-        let Command::Finish { worker, epoch, runs } = command else { return };
+        let Command::Finish { worker, epoch, runs, .. } = command else { return };
         for run in runs {
             let Some(cause) = final_cause(&run.exit) else { continue };
             let job = self.node.applied.read().state.job(run.job).cloned();

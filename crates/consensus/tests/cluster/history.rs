@@ -38,7 +38,7 @@ async fn done(replica: &Replica, fake: FakeWorker, count: usize) -> Vec<JobId> {
         if runs.is_empty() {
             return ids;
         }
-        propose(replica, Command::Finish { worker, epoch, runs }).await;
+        propose(replica, Command::Finish { worker, epoch, runs, claim: None }).await;
     }
 }
 

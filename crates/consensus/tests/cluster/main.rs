@@ -4,6 +4,7 @@
 mod backup;
 mod certificates;
 mod checkpoints;
+mod claims;
 mod clocks;
 mod compaction;
 mod declared;

@@ -62,7 +62,8 @@ async fn a_refused_retry_keeps_the_last_lines_on_a_full_disk() {
     let last = Line { stream: Stream::Note, text: "x".repeat(4_080) };
     let output = Some(Box::new(NewLines { first: 0, lines: vec![last.clone()].into() }));
     let runs = vec![Finished { output, ..exited(job, lease, 1) }];
-    propose(replica, Command::Finish { worker: fake.id, epoch: fake.epoch, runs }).await;
+    propose(replica, Command::Finish { worker: fake.id, epoch: fake.epoch, runs, claim: None })
+        .await;
 
     let found = replica.lines(&*read(replica, job).await, 0, 10).await.expect("lines");
     assert_eq!(found.len(), 2, "{found:?}");

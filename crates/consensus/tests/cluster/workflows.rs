@@ -53,7 +53,7 @@ async fn work(replica: &Replica, fake: FakeWorker, code: i32, result: fn(usize) 
         let result = job.step().and_then(|step| step.item).map(result);
         let result = result.map(|text| Arc::new(JobResult::Inline(text.into())));
         let runs = vec![Finished { result, ..exited(job.id, lease, code) }];
-        propose(replica, Command::Finish { worker, epoch, runs }).await;
+        propose(replica, Command::Finish { worker, epoch, runs, claim: None }).await;
     }
 }
 

@@ -64,7 +64,7 @@ pub(crate) fn finish(
             Ok(())
         })
         .collect();
-    Ok(Reply::Finished(answers))
+    Ok(Reply::Finished { runs: answers, claimed: 0 })
 }
 
 fn finish_one(state: &mut State, events: &mut Events, id: JobId, exit: Exit, is_masked: bool) {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::record::{Command, Epoch, Exemption, WorkerId, limits};
+use crate::record::{Command, Epoch, Exemption, Refusal, Reply, WorkerId, limits};
 
 /// The jobs that a claim asks for, besides notifications.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -55,5 +55,22 @@ impl Command {
     /// Creates a claim for up to `max` jobs.
     pub const fn claim(worker: WorkerId, epoch: Epoch, max: u32) -> Self {
         Self::Claim { worker, epoch, scope: ClaimScope::up_to(max) }
+    }
+
+    /// Removes and returns the claim that follows a worker's results.
+    pub fn take_claim(&mut self) -> Option<Self> {
+        let Self::Finish { worker, epoch, claim, .. } = self else { return None };
+        Some(Self::Claim { worker: *worker, epoch: *epoch, scope: claim.take()? })
+    }
+}
+
+impl Reply {
+    /// Adds the answer for the claim that has followed a worker's results.
+    #[must_use]
+    pub fn with_claim(mut self, answer: &Result<Self, Refusal>) -> Self {
+        if let (Self::Finished { claimed, .. }, Ok(Self::Claimed { count })) = (&mut self, answer) {
+            *claimed = *count;
+        }
+        self
     }
 }

@@ -129,7 +129,13 @@ pub enum Command {
     /// Reports up to [`crate::limits::LOANS_PER_ENTRY_MAX`] runs that wait for other jobs. Ended runs are ignored.
     ReportWaits(Vec<RunWait>),
     /// Reports the outcomes of a worker's runs.
-    Finish { worker: WorkerId, epoch: Epoch, runs: Vec<Finished> },
+    Finish {
+        worker: WorkerId,
+        epoch: Epoch,
+        runs: Vec<Finished>,
+        /// The scope of a [`Self::Claim`] that follows in the same entry. A refused one claims nothing.
+        claim: Option<ClaimScope>,
+    },
     /// Reports that a worker's host is saturated, or no longer is.
     ReportSaturation {
         worker: WorkerId,

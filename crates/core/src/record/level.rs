@@ -41,7 +41,7 @@ pub enum Feature {
     /// The state has the role of each replica, and a worker keeps its runs through a restore or repair.
     Takeovers,
 
-    /// A process runs several jobs at once.
+    /// A process runs several jobs at once, and one entry has a worker's results and its next claim.
     SharedProcesses,
 
     /// A submission can replace the waiting job that has its unique key.

@@ -52,8 +52,12 @@ pub enum Reply {
         /// The job's total number of lines.
         line_count: u64,
     },
-    /// One result for each run in the command, in order.
-    Finished(Vec<Result<(), Refusal>>),
+    Finished {
+        /// One result for each run in the command, in order.
+        runs: Vec<Result<(), Refusal>>,
+        /// The number of leases that its claim has granted.
+        claimed: u32,
+    },
     /// One result for each job in a [`crate::Bulk`], in order: the changed or created job, or the live job
     /// with the same unique key.
     Bulk(Vec<Result<JobId, Refusal>>),

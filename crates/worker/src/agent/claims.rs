@@ -2,8 +2,8 @@
 //!
 //! Normally the worker asks for work and claims when the dispatcher makes an offer. But jobs that wait for a capacity
 //! or a limit are only offered after a result has been committed, so each would cost two consecutive commits. If jobs
-//! were left in the queue at its last claim, the worker therefore sends a claim right behind its results, and both
-//! share a commit. The log decides as always, and the worst outcome is a claim that gets nothing.
+//! were left in the queue at its last claim, the worker therefore adds a claim to the entry with its results.
+//! The log decides as always, and the worst outcome is a claim that gets nothing.
 //!
 //! Under a limit of four, the first of four short jobs would still take a commit for itself, and the others would wait
 //! for it. So its result waits a moment, and all four share one commit.
@@ -19,7 +19,7 @@ use tokio::time::Instant;
 use super::Agent;
 use super::claim_tracker::{ClaimHints, ClaimState, ReceivedWork};
 use super::phase::Phase;
-use super::proposals::{Proposal, ProposalResult};
+use super::proposals::Proposal;
 use crate::limits::{CLAIM_STREAK_MAX, RESULT_DELAY_MAX, SERIES_RESULT_DELAY_MAX, STANDING_PAUSE};
 
 /// The worker's share of the waiting jobs, according to an offer.
@@ -33,8 +33,11 @@ pub(super) struct Share {
 impl Agent {
     /// Claims the offered jobs, or tells the dispatcher which kind of work the worker can take.
     pub(super) fn claim(&mut self, now: Instant) {
-        if let Some(claim) = self.begin_claim(now, false) {
-            self.proposals.spawn(async move { vec![claim.await] });
+        if let Some(scope) = self.begin_claim(now, false)
+            && let Some(epoch) = self.phase.epoch()
+        {
+            let claim = Command::Claim { worker: self.me, epoch, scope };
+            self.propose(failpoint!("worker::work::claim"), Proposal::Claim, claim);
             return;
         }
         let Some(free_slots) = self.claimable(now) else { return };
@@ -117,7 +120,7 @@ impl Agent {
         &mut self,
         now: Instant,
         follows_results: bool,
-    ) -> Option<impl Future<Output = ProposalResult> + use<>> {
+    ) -> Option<ClaimScope> {
         // An offer can overtake the end of the standing claim.
         if let ClaimState::Sent { is_standing: true, .. } = self.in_flight.claim.state {
             return None;
@@ -133,7 +136,6 @@ impl Agent {
         if offered.is_none() && max == 0 {
             return None;
         }
-        let epoch = self.phase.epoch()?;
         let scope = match offered.filter(|it| it.is_exempt).and_then(|_| self.exemption(now, share))
         {
             Some(exemption) => ClaimScope::Exempt(exemption),
@@ -148,8 +150,7 @@ impl Agent {
         self.in_flight.claim.begin(scope.clone(), hints, false, now);
         // An offer that is on its way would be for the same jobs.
         self.work_request = None;
-        let command = Command::Claim { worker: self.me, epoch, scope };
-        Some(self.proposing(failpoint!("worker::work::claim"), Proposal::Claim, command))
+        Some(scope)
     }
 
     /// Returns the jobs that the worker takes even while it is busy, up to `max`, or `None` if it takes none.

@@ -26,9 +26,18 @@ pub(super) enum Proposal {
         sent: Boottime,
     },
     Claim,
-    Finish(Vec<Finished>),
+    Finish {
+        runs: Vec<Finished>,
+        has_claim: bool,
+    },
     Offer,
     Leave,
+}
+
+impl Proposal {
+    const fn has_claim(&self) -> bool {
+        matches!(self, Self::Claim | Self::Finish { has_claim: true, .. })
+    }
 }
 
 /// The result of a proposal.
@@ -47,22 +56,10 @@ impl Agent {
         proposal: Proposal,
         command: Command,
     ) {
-        let proposing = self.proposing(injected, proposal, command);
-        self.proposals.spawn(async move { vec![proposing.await] });
-    }
-
-    /// Returns the future that proposes `command`.
-    pub(super) fn proposing(
-        &self,
-        injected: Result<(), Injected>,
-        proposal: Proposal,
-        command: Command,
-    ) -> impl Future<Output = ProposalResult> + use<> {
         let (cluster, epoch) = (Arc::clone(self.cluster()), self.phase.epoch());
         let is_withheld = self.must_withhold(&proposal);
-        let claims =
-            self.disconnects.claims.clone().filter(|_| matches!(proposal, Proposal::Claim));
-        async move {
+        let claims = self.disconnects.claims.clone().filter(|_| proposal.has_claim());
+        self.proposals.spawn(async move {
             if let Some((claims, epoch)) = claims.zip(epoch) {
                 claims.add(epoch).await;
             }
@@ -74,7 +71,7 @@ impl Agent {
                 Err(why) => Err(Error::Unavailable(why.to_string())),
             };
             ProposalResult { epoch, proposal, result }
-        }
+        });
     }
 
     /// Leaves a claim with the leader. It is counted only afterwards, because most never enter the log.
@@ -85,20 +82,20 @@ impl Agent {
             if let Some(claims) = claims.filter(|_| result != Ok(Ok(Reply::Ok))) {
                 claims.add(epoch).await;
             }
-            vec![ProposalResult { epoch: Some(epoch), proposal: Proposal::Claim, result }]
+            ProposalResult { epoch: Some(epoch), proposal: Proposal::Claim, result }
         });
     }
 
     /// Returns whether to withhold a proposal because the replica's disk hangs. The replica can still follow
     /// the log from memory, but runs need the disk to start and finish. So the worker stops claiming, and
     /// after one lease TTL it stops renewing, which releases its jobs.
-    fn must_withhold(&self, proposal: &Proposal) -> bool {
+    pub(super) fn must_withhold(&self, proposal: &Proposal) -> bool {
         self.cluster().host().and_then(Host::disk_hangs_for).is_some_and(|hangs| match proposal {
             Proposal::Register | Proposal::Claim => true,
             Proposal::Renew { .. } | Proposal::Reconnect { .. } => hangs >= self.config.ttl,
             Proposal::Confirm
             | Proposal::ConfirmAgain
-            | Proposal::Finish(_)
+            | Proposal::Finish { .. }
             | Proposal::Offer
             | Proposal::Leave => false,
         })
@@ -114,13 +111,14 @@ impl Agent {
                 self.in_flight.is_epoch_change = false;
             }
             Proposal::Renew { .. } | Proposal::Reconnect { .. } => self.in_flight.renewals -= 1,
-            Proposal::Claim => {
-                let granted =
-                    if let Ok(Ok(Reply::Claimed { count })) = answer.result { count } else { 0 };
-                self.in_flight.claim.on_answer(granted);
-            }
-            Proposal::Finish(_) => self.in_flight.is_finish = false,
-            Proposal::Offer => {}
+            Proposal::Finish { .. } => self.in_flight.is_finish = false,
+            Proposal::Claim | Proposal::Offer => {}
+        }
+        if answer.proposal.has_claim() {
+            self.in_flight.claim.on_answer(match answer.result {
+                Ok(Ok(Reply::Claimed { count } | Reply::Finished { claimed: count, .. })) => count,
+                _ => 0,
+            });
         }
         match answer.result {
             Ok(Ok(reply)) => self.on_accepted(answer.proposal, &reply),
@@ -168,10 +166,10 @@ impl Agent {
             }
             // The claimed jobs arrive as updates.
             Proposal::Claim => {}
-            Proposal::Finish(runs) => {
+            Proposal::Finish { runs, .. } => {
                 self.inventory.forget(&runs);
                 self.disconnects.forget(&runs);
-                if let Reply::Finished(results) = reply {
+                if let Reply::Finished { runs: results, .. } = reply {
                     for refusal in results.iter().filter_map(|answer| answer.as_ref().err()) {
                         // Either a duplicate after a lost response, or the lease has expired.
                         tracing::debug!(%refusal, "a result was refused");
@@ -206,7 +204,7 @@ impl Agent {
                 | Proposal::Renew { .. }
                 | Proposal::Reconnect { .. }
                 | Proposal::Claim
-                | Proposal::Finish(_)
+                | Proposal::Finish { .. }
                 | Proposal::Offer,
                 _,
             ) => {
@@ -224,6 +222,9 @@ impl Agent {
         }
         tracing::debug!(?proposal, %error, "a worker proposal failed; retrying");
         let now = Instant::now();
+        if proposal.has_claim() {
+            self.stop_counting_jobs(now);
+        }
         match proposal {
             Proposal::Renew { .. } | Proposal::Reconnect { .. } => {
                 // Renewals ignore the backoff, because the lease keeps running out.
@@ -231,10 +232,13 @@ impl Agent {
                 self.renewal.at = self.renewal.at.min(next);
                 return;
             }
-            Proposal::Finish(runs) => self.inventory.requeue(runs),
+            Proposal::Finish { runs, .. } => self.inventory.requeue(runs),
             Proposal::Offer => self.pending_offer.on_result(false),
-            Proposal::Claim => self.stop_counting_jobs(now),
-            Proposal::Register | Proposal::Confirm | Proposal::ConfirmAgain | Proposal::Leave => {}
+            Proposal::Claim
+            | Proposal::Register
+            | Proposal::Confirm
+            | Proposal::ConfirmAgain
+            | Proposal::Leave => {}
         }
         self.paused_until = now.checked_add(self.backoff.take());
     }

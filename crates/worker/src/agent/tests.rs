@@ -237,6 +237,21 @@ async fn a_claim_ends_when_its_last_job_arrives() {
 }
 
 #[tokio::test]
+async fn the_answer_for_results_also_answers_their_claim() {
+    let claimed = |claimed| Ok(Ok(Reply::Finished { runs: Vec::new(), claimed }));
+    let lost = Err(Error::Unavailable("the leader stopped".to_owned()));
+    for (result, expects_jobs) in [(claimed(1), true), (claimed(0), false), (lost, false)] {
+        let Fixture { agent, .. } = &mut fixture().await;
+        agent.renewed(Boottime::now());
+        claim(agent, Instant::now());
+        let proposal = Proposal::Finish { runs: Vec::new(), has_claim: true };
+        agent.on_proposal_result(ProposalResult { epoch: agent.phase.epoch(), proposal, result });
+        assert!(!agent.in_flight.claim.is_sent());
+        assert_eq!(agent.expects_jobs(), expects_jobs);
+    }
+}
+
+#[tokio::test]
 async fn a_resync_ends_the_wait_for_granted_jobs() {
     for is_before_reply in [true, false] {
         let Fixture { agent, .. } = &mut fixture().await;

@@ -53,23 +53,12 @@ impl Agent {
         self.series.completed.clear();
         let Some(runs) = self.inventory.take_ended() else { return };
         self.in_flight.is_finish = true;
-        let command = Command::Finish { worker: self.me, epoch, runs: runs.clone() };
-        let finish =
-            self.proposing(failpoint!("worker::work::finish"), Proposal::Finish(runs), command);
-        let claim = if frees_slot && self.continues_streak(now) {
-            self.begin_claim(now, true)
-        } else {
-            None
-        };
-        let Some(claim) = claim else {
-            self.proposals.spawn(async move { vec![finish.await] });
-            return;
-        };
-        // One task sends both, so that the claim follows the results that free its capacity.
-        self.proposals.spawn(async move {
-            let (finish, claim) = tokio::join!(biased; finish, claim);
-            vec![finish, claim]
-        });
+        let may_claim =
+            frees_slot && self.continues_streak(now) && !self.must_withhold(&Proposal::Claim);
+        let claim = may_claim.then(|| self.begin_claim(now, true)).flatten();
+        let proposal = Proposal::Finish { runs: runs.clone(), has_claim: claim.is_some() };
+        let command = Command::Finish { worker: self.me, epoch, runs, claim };
+        self.propose(failpoint!("worker::work::finish"), proposal, command);
     }
 
     /// Returns the epoch in which to report, or `None` if results have to wait for an event.

@@ -168,7 +168,7 @@ async fn a_remote_worker_cannot_modify_other_workers_jobs() {
                 hash: TokenHash([1; 32]),
                 submits: [].into(),
             },
-            Command::Finish { worker, epoch, runs: vec![exited(job, lease, 0)] },
+            Command::Finish { worker, epoch, runs: vec![exited(job, lease, 0)], claim: None },
         ]
     };
     let for_other_workers = [
@@ -182,8 +182,7 @@ async fn a_remote_worker_cannot_modify_other_workers_jobs() {
     }
     for command in as_worker(id(11)) {
         let answer = other.cluster.propose(command).await.unwrap();
-        let is_rejected =
-            matches!(&answer, Ok(Reply::Finished(each)) if each.iter().all(Result::is_err));
+        let is_rejected = matches!(&answer, Ok(Reply::Finished { runs: each, .. }) if each.iter().all(Result::is_err));
         assert!(answer.is_err() || is_rejected, "{answer:?}");
     }
     assert!(matches!(other.cluster.notification_context(job).await, Err(Error::Refused(_))));
@@ -400,7 +399,12 @@ async fn only_the_lease_holder_gets_the_named_secrets() {
     assert!(matches!(ask(&holder, LeaseId(lease.0 + 1)).await, Err(Error::Refused(_))));
 
     let runs = vec![exited(job, lease, 0)];
-    holder.cluster.propose(Command::Finish { worker, epoch, runs }).await.unwrap().unwrap();
+    holder
+        .cluster
+        .propose(Command::Finish { worker, epoch, runs, claim: None })
+        .await
+        .unwrap()
+        .unwrap();
     assert!(matches!(ask(&holder, lease).await, Err(Error::Refused(_))), "after the run");
 }
 

@@ -177,8 +177,12 @@ impl Scenario {
             output: None,
             error_line: None,
         }];
-        let events =
-            self.apply(Command::Finish { worker: worker(worker_number), epoch: Epoch(1), runs });
+        let events = self.apply(Command::Finish {
+            worker: worker(worker_number),
+            epoch: Epoch(1),
+            runs,
+            claim: None,
+        });
         let ended = events.iter().find_map(|event| match event {
             Event::Ended(job) => Some(Job::clone(job)),
             _ => None,

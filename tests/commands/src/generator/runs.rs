@@ -67,7 +67,7 @@ impl Generator<'_> {
         let Some(record) = self.state().worker(worker) else { return };
         let runs = record.runs.iter().take(limits::BULK_MAX);
         let runs = runs.map(|(job, lease)| self.finished(*job, *lease)).collect();
-        self.propose(Command::Finish { worker, epoch: record.epoch, runs });
+        self.propose(Command::Finish { worker, epoch: record.epoch, runs, claim: None });
     }
 
     pub(super) fn finish(&mut self) {
@@ -79,7 +79,7 @@ impl Generator<'_> {
         if self.is_faulty(6) {
             runs.push(runs[0].clone());
         }
-        self.propose(Command::Finish { worker, epoch, runs });
+        self.propose(Command::Finish { worker, epoch, runs, claim: None });
     }
 
     fn finished(&self, id: JobId, lease: LeaseId) -> Finished {

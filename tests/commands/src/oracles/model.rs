@@ -177,7 +177,7 @@ impl Model {
             Command::AppendLines { worker, epoch, job, lease, first, lines } => {
                 self.append(*worker, *epoch, *job, *lease, *first, lines)
             }
-            Command::Finish { worker, epoch, runs } => self.finish(*worker, *epoch, runs),
+            Command::Finish { worker, epoch, runs, .. } => self.finish(*worker, *epoch, runs),
             Command::Leave { worker, epoch } => self.leave(*worker, *epoch),
             Command::Expire { worker, epoch, renewal } => self.expire(*worker, *epoch, *renewal),
             Command::Disconnect(command) => self.disconnect(*command),

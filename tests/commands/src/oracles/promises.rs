@@ -8,9 +8,9 @@ use stint_checkers::{
     Capacities, Entry, JobSnapshot, Leases, Limits, PendingNotifications, check_jobs,
 };
 use stint_core::{
-    AttemptEnd, Command, CronKey, Declare, Event, Generation, Job, JobId, Level, Outcome, Rule,
-    RuleKey, SENDER_PREFIX, State, Status, Subject, TickOutcome, Timestamp, UniqueUntil, WorkerId,
-    WorkerStatus,
+    AttemptEnd, ClaimScope, Command, CronKey, Declare, Event, Generation, Job, JobId, Level,
+    Outcome, Reply, Rule, RuleKey, SENDER_PREFIX, State, Status, Subject, TickOutcome, Timestamp,
+    UniqueUntil, WorkerId, WorkerStatus,
 };
 
 use super::access::Access;
@@ -416,6 +416,33 @@ pub(crate) fn check_refusal_is_noop(
     let tick = input.tick().apply_to(&mut before);
     let holds = before == *after && tick.events == outcome.events;
     ensure(holds, || "a refused command has changed something".to_owned())
+}
+
+/// Checks that results with a claim do what the two commands do in consecutive entries.
+pub(crate) fn check_claim_after_results(
+    mut joint: State,
+    input: Input<'_>,
+    outcome: &Outcome,
+    after: &State,
+) -> Checked {
+    let (Command::Finish { worker, epoch, runs, .. }, Ok(Reply::Finished { runs: answers, .. })) =
+        (input.command.clone(), outcome.reply.clone())
+    else {
+        return Err("results have another reply".to_owned());
+    };
+    let (mut apart, scope) = (after.clone(), ClaimScope::up_to(runs.len().try_into().unwrap()));
+    let claim = Command::Claim { worker, epoch, scope: scope.clone() };
+    let next = Input { command: &claim, ..input }.apply_to(&mut apart);
+    let claimed = if let Ok(Reply::Claimed { count }) = next.reply { count } else { 0 };
+    let expected = Outcome {
+        reply: Ok(Reply::Finished { runs: answers, claimed }),
+        events: [outcome.events.clone(), next.events].concat(),
+    };
+    let both = Command::Finish { worker, epoch, runs, claim: Some(scope) };
+    let found = Input { command: &both, ..input }.apply_to(&mut joint);
+    ensure(found == expected && joint == apart, || {
+        format!("a claim does something else in the entry of the results: {found:?}")
+    })
 }
 
 /// Checks that repeating the command has no effect.

@@ -78,7 +78,8 @@ impl FakeWorker {
 
     pub async fn finish(self, replica: &Replica, job: (JobId, LeaseId), code: i32) {
         let runs = vec![exited(job.0, job.1, code)];
-        propose(replica, Command::Finish { worker: self.id, epoch: self.epoch, runs }).await;
+        propose(replica, Command::Finish { worker: self.id, epoch: self.epoch, runs, claim: None })
+            .await;
     }
 
     /// Claims a job, appends its output and finishes it.

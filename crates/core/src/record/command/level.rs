@@ -38,9 +38,9 @@ impl Command {
         {
             return from.or(to).map(|_| Feature::PeriodOutcomes);
         }
-        let is_interruption = matches!(self, Self::Finish { runs, .. }
-            if runs.iter().any(|run| run.exit.cause == ExitCause::Interrupted));
-        if is_interruption || self.has_offer(|it| it.traits.is_shared()) {
+        let is_new_report = matches!(self, Self::Finish { runs, claim, .. }
+            if claim.is_some() || runs.iter().any(|run| run.exit.cause == ExitCause::Interrupted));
+        if is_new_report || self.has_offer(|it| it.traits.is_shared()) {
             return Some(Feature::SharedProcesses);
         }
         self.has_offer(has_value_rules).then_some(Feature::LargeValues)

@@ -88,7 +88,7 @@ fn next(number: u64, state: &State) -> Command {
                 output: None,
                 error_line: None,
             }];
-            Command::Finish { worker, epoch, runs }
+            Command::Finish { worker, epoch, runs, claim: None }
         }
         (3, _) => Command::Cancel { job: job(number * 31 % FLOOD) },
         (4, _) => Command::Delete { job: job(number * 17 % FLOOD) },

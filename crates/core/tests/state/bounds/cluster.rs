@@ -205,8 +205,9 @@ impl Cluster {
             output: None,
             error_line: None,
         }];
-        let (reply, events) = self.ok(Command::Finish { worker: worker(1), epoch: Epoch(1), runs });
-        assert_eq!(reply, Reply::Finished(vec![Ok(())]));
+        let (reply, events) =
+            self.ok(Command::Finish { worker: worker(1), epoch: Epoch(1), runs, claim: None });
+        assert_eq!(reply, Reply::Finished { runs: vec![Ok(())], claimed: 0 });
         events
     }
 

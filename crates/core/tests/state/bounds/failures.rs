@@ -136,7 +136,7 @@ fn causes_beyond_the_limit_share_one_group() {
             output: None,
             error_line,
         }];
-        cluster.ok(Command::Finish { worker: worker(1), epoch: Epoch(1), runs });
+        cluster.ok(Command::Finish { worker: worker(1), epoch: Epoch(1), runs, claim: None });
     }
     let groups: Vec<_> = cluster.state.failure_groups(&ACTION.into()).collect();
     assert_eq!(

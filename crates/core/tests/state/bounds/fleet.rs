@@ -117,7 +117,7 @@ impl Cluster {
             output: None,
             error_line: None,
         }];
-        Command::Finish { worker: run.worker, epoch: run.epoch, runs }
+        Command::Finish { worker: run.worker, epoch: run.epoch, runs, claim: None }
     }
 
     pub(super) fn why(&self, id: JobId) -> String {

@@ -153,6 +153,7 @@ fn an_attempt_keeps_its_resource_use() {
         output: None,
         error_line: None,
     }];
-    let (_, events) = cluster.ok(Command::Finish { worker: worker(1), epoch: Epoch(1), runs });
+    let (_, events) =
+        cluster.ok(Command::Finish { worker: worker(1), epoch: Epoch(1), runs, claim: None });
     assert_eq!(events[0].job().unwrap().extra().attempts[0].usage, usage);
 }

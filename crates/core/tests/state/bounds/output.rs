@@ -57,7 +57,7 @@ fn a_run_ends_whether_or_not_its_last_lines_fit() {
             output,
             error_line: None,
         }];
-        let command = Command::Finish { worker: worker(1), epoch: Epoch(1), runs };
+        let command = Command::Finish { worker: worker(1), epoch: Epoch(1), runs, claim: None };
         let events = cluster.apply(command.clone()).events;
         let Some(Event::Ended(job)) = events.last() else { panic!("{events:?}") };
         assert_eq!((job.status, job.extra().line_count), (Status::Done, line_count));

@@ -21,7 +21,7 @@ fn finish(job: &Job, exit: Exit, bytes: usize) -> Command {
         output: None,
         error_line: None,
     }];
-    Command::Finish { worker: worker(1), epoch: Epoch(1), runs }
+    Command::Finish { worker: worker(1), epoch: Epoch(1), runs, claim: None }
 }
 
 #[test]
@@ -31,7 +31,8 @@ fn a_bounded_result_survives_waiting_for_children() {
     let run = cluster.claim(1).remove(0);
     let parent = Some(Parent { job: job(1), lease: run.lease().unwrap() });
     cluster.submit(NewJob { parent, ..new_job(2) });
-    let (Reply::Finished(answers), _) = cluster.ok(finish(&run, exit(0), most + 1)) else {
+    let (Reply::Finished { runs: answers, .. }, _) = cluster.ok(finish(&run, exit(0), most + 1))
+    else {
         panic!("unexpected reply")
     };
     assert!(matches!(answers[..], [Err(Refusal::OverLimit { .. })]), "{answers:?}");

@@ -184,7 +184,7 @@ impl Play {
             output: None,
             error_line: None,
         }];
-        self.apply(Command::Finish { worker: run.worker, epoch: run.epoch, runs });
+        self.apply(Command::Finish { worker: run.worker, epoch: run.epoch, runs, claim: None });
     }
 
     fn pass_time(&mut self) {

@@ -468,7 +468,12 @@ fn of_worker(
         }
         "finish" => {
             let (job, lease) = run(words, state, names)?;
-            Command::Finish { worker, epoch, runs: vec![finished(job, lease, exit(words)?)] }
+            Command::Finish {
+                worker,
+                epoch,
+                runs: vec![finished(job, lease, exit(words)?)],
+                claim: None,
+            }
         }
         _ => return Err(format!("{verb} is not a command")),
     })

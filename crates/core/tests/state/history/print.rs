@@ -88,7 +88,7 @@ impl Names {
             Reply::StartAfter(wait) => format!("ok: start after {} ms", wait.as_ms()),
             Reply::Numbered(numbers) => format!("ok: {numbers:?}"),
             Reply::SubmittedAll(jobs) => format!("ok: {} jobs", jobs.len()),
-            Reply::Finished(answers) | Reply::Renewed(answers) => {
+            Reply::Finished { runs: answers, .. } | Reply::Renewed(answers) => {
                 let describe = |answer: &Result<(), Refusal>| match answer {
                     Ok(()) => "ok".to_owned(),
                     Err(refusal) => self.refusal(refusal),

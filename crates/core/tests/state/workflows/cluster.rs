@@ -342,8 +342,9 @@ impl Cluster {
             output: None,
             error_line: None,
         }];
-        let reply = self.ok(Command::Finish { worker: worker(), epoch: self.epoch, runs });
-        assert_eq!(reply, Reply::Finished(vec![Ok(())]));
+        let reply =
+            self.ok(Command::Finish { worker: worker(), epoch: self.epoch, runs, claim: None });
+        assert_eq!(reply, Reply::Finished { runs: vec![Ok(())], claimed: 0 });
     }
 
     pub(crate) fn exit(&mut self, job: JobId, code: i32, result: &str) {

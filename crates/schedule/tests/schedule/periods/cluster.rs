@@ -319,6 +319,6 @@ impl Cluster {
             output: None,
             error_line: None,
         }];
-        self.ok(Command::Finish { worker: worker(), epoch: self.epoch, runs });
+        self.ok(Command::Finish { worker: worker(), epoch: self.epoch, runs, claim: None });
     }
 }

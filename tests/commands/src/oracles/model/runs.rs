@@ -89,7 +89,7 @@ impl Model {
                 self.finish_one(i, &run.exit);
             }));
         }
-        Ok(Reply::Finished(answers))
+        Ok(Reply::Finished { runs: answers, claimed: 0 })
     }
 
     fn finish_one(&mut self, i: usize, exit: &Exit) {
