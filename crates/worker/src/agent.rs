@@ -150,6 +150,8 @@ struct InFlight {
     /// Until this time, queued results wait for those of other short runs.
     results_due: Option<Instant>,
     is_finish: bool,
+    /// The time that the last report took, up to [`crate::limits::SERIES_RESULT_DELAY_MAX`].
+    round_trip: Duration,
 }
 
 /// The scope of a search for processes to kill.

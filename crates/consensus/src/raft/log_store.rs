@@ -67,10 +67,11 @@ impl Cache {
     fn push(&mut self, entry: Entry, bytes: usize) {
         self.bytes += bytes;
         self.entries.push_back((entry, bytes));
-        while self.bytes > CACHE_BYTES_MAX && self.entries.len() > 1 {
-            if let Some((_, bytes)) = self.entries.pop_front() {
-                self.bytes -= bytes;
-            }
+        // The oldest entry does not count, so that a large batch outlasts the small entries right after it.
+        while let Some((_, bytes)) =
+            self.entries.pop_front_if(|(_, bytes)| self.bytes - *bytes >= CACHE_BYTES_MAX)
+        {
+            self.bytes -= bytes;
         }
     }
 
@@ -392,6 +393,17 @@ mod tests {
     fn log_store(store: &Store) -> LogStore {
         let failure = Failure::new(WorkerId::new(7).unwrap());
         LogStore::open(store, failure).unwrap()
+    }
+
+    #[test]
+    fn a_large_entry_stays_cached_behind_small_ones() {
+        let mut cache = Cache::default();
+        let mut push = |index, bytes| {
+            cache.push(Entry::new_blank(LogId::new(LeaderId::new(3, 7), index)), bytes);
+            cache.read(0, 1, usize::MAX).is_some()
+        };
+        assert!(push(0, 2 * CACHE_BYTES_MAX) && push(1, 100));
+        assert!(!push(2, CACHE_BYTES_MAX));
     }
 
     /// A replica that loses its vote in a crash could vote twice in one term.

@@ -3,13 +3,16 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::Arc;
 
 use crate::record::bounds::count;
 use crate::record::limits;
 
 /// A job's parameters, sorted by name. A value can have an *encoding*, in which a client library says how to read it.
+///
+/// Clones share the values, because each change of a job copies its record.
 #[derive(Clone, PartialEq, Eq, Default, GetSize)]
-pub struct Parameters(Box<[Entry]>);
+pub struct Parameters(Arc<[Entry]>);
 
 impl Parameters {
     pub fn new() -> Self {
@@ -40,7 +43,7 @@ impl Parameters {
 
     /// Sets the encoding of a parameter, and returns whether that exists.
     pub fn set_encoding(&mut self, name: &str, encoding: &str) -> bool {
-        let entry = self.find(name).ok().and_then(|at| self.0.get_mut(at));
+        let entry = self.find(name).ok().and_then(|at| Arc::make_mut(&mut self.0).get_mut(at));
         entry.map(|entry| entry.encoding = Some(encoding.into())).is_some()
     }
 
@@ -81,20 +84,20 @@ impl Parameters {
     /// Adds a parameter, or replaces the value of an existing one, which loses its encoding.
     pub fn insert(&mut self, name: String, value: String) {
         let at = self.find(&name);
-        let mut all = std::mem::take(&mut self.0).into_vec();
+        let mut all = self.take_entries();
         match at {
             Ok(at) => all.splice(at..=at, [Entry::new(name, value)]).for_each(drop),
             Err(at) => all.insert(at, Entry::new(name, value)),
         }
-        self.0 = all.into_boxed_slice();
+        self.0 = all.into();
     }
 
     /// Adds or replaces parameters, each with its own encoding.
     pub fn overlay(&mut self, other: &Self) {
         let kept = self.0.iter().filter(|entry| !other.contains_key(&entry.name));
-        let mut all: Vec<_> = kept.chain(&other.0).cloned().collect();
+        let mut all: Vec<_> = kept.chain(&*other.0).cloned().collect();
         all.sort();
-        self.0 = all.into_boxed_slice();
+        self.0 = all.into();
     }
 
     /// Removes a parameter, and returns whether it existed.
@@ -111,10 +114,14 @@ impl Parameters {
 
     /// Adds parameters whose names are all new. Unlike repeated inserts, this moves the existing ones only once.
     pub(crate) fn add_new(&mut self, new: &[(&str, &str)]) {
-        let mut all = std::mem::take(&mut self.0).into_vec();
+        let mut all = self.take_entries();
         all.extend(new.iter().map(|(name, value)| Entry::new(*name, *value)));
         all.sort();
-        self.0 = all.into_boxed_slice();
+        self.0 = all.into();
+    }
+
+    fn take_entries(&mut self) -> Vec<Entry> {
+        Arc::make_mut(&mut self.0).iter_mut().map(std::mem::take).collect()
     }
 
     fn find(&self, name: &str) -> Result<usize, usize> {
@@ -123,7 +130,7 @@ impl Parameters {
 }
 
 /// One of the [`Parameters`].
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, GetSize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default, GetSize)]
 pub struct Entry {
     name: Box<str>,
     value: Box<str>,
@@ -239,6 +246,16 @@ mod tests {
         assert!(parameters.contains_key("") && !parameters.contains_key("aa"));
         let twice: Parameters = pairs(&[("a", "1"), ("a", "2")]).into_iter().collect();
         assert_eq!((twice.len(), twice.get("a")), (1, Some("2")));
+    }
+
+    #[test]
+    fn a_clone_shares_the_values_until_it_changes() {
+        let first: Parameters = pairs(&[("a", "1")]).into_iter().collect();
+        let mut second = first.clone();
+        assert!(std::ptr::eq(first.get("a").unwrap(), second.get("a").unwrap()));
+        second.set_encoding("a", "{}");
+        second.insert("b".to_owned(), "2".to_owned());
+        assert_eq!((first.len(), first.get("a"), first.encoding("a")), (1, Some("1"), None));
     }
 
     #[test]

@@ -8,8 +8,12 @@
 //! Under a limit of four, the first of four short jobs would still take a commit for itself, and the others would wait
 //! for it. So its result waits a moment, and all four share one commit.
 //! A result from the middle of a series frees no slot, so it waits longer and takes no claim with it.
+//! The results of a shared process wait up to a round trip for the rest of their claim. Only one report is in flight, so
+//! two halves would take turns, and each would wait a round trip for the other.
 //!
 //! An idle worker leaves a *standing* claim with the leader, which shares the commit of the next submission.
+
+use std::time::Duration;
 
 use stint_core::{ClaimScope, Command, Exemption};
 use stint_failpoint::failpoint;
@@ -94,13 +98,22 @@ impl Agent {
     /// Returns whether results should wait for other short runs, and records when that wait ends.
     pub(super) fn delays_results(&mut self, now: Instant) -> bool {
         let hints = &self.in_flight.claim.hints;
-        let is_limited = hints.has_backlog && hints.unfilled > 0;
-        let is_within_series = self.is_within_series(now);
-        let latest =
-            now + if is_within_series { SERIES_RESULT_DELAY_MAX } else { RESULT_DELAY_MAX };
+        let round_trip = self.in_flight.round_trip;
+        let delay_max = if self.is_within_series(now) {
+            SERIES_RESULT_DELAY_MAX
+        } else if hints.has_backlog && self.inventory.expects_more_rows(now, round_trip) {
+            round_trip
+        } else if hints.has_backlog
+            && hints.unfilled > 0
+            && self.inventory.expects_more_results(now)
+        {
+            RESULT_DELAY_MAX
+        } else {
+            Duration::ZERO
+        };
+        let latest = now + delay_max;
         let due = self.in_flight.results_due.map_or(latest, |due| due.min(latest));
-        let delays = now < due
-            && (is_within_series || is_limited && self.inventory.expects_more_results(now));
+        let delays = now < due;
         self.in_flight.results_due = delays.then_some(due);
         delays
     }

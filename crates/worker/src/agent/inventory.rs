@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
 
 use stint_core::{Exit, Finished, JobId, JobResult, LeaseId};
 use tokio::sync::{mpsc, watch};
@@ -27,6 +28,8 @@ pub(crate) struct Inventory {
     /// The leases in `ended`, and those whose report is in flight.
     unreported: BTreeSet<LeaseId>,
     was_last_run_short: bool,
+    /// The duration of the last job that has ended in a shared process.
+    last_row_took: Duration,
 }
 
 #[derive(Debug)]
@@ -43,6 +46,7 @@ struct RunningRow {
     job: JobId,
     process: mpsc::UnboundedSender<Input>,
     orders: Cell<Orders>,
+    started_at: Instant,
 }
 
 /// A run that has ended.
@@ -79,8 +83,8 @@ impl Inventory {
 
     /// Adds a job that runs in a shared process.
     pub(crate) fn begin_row(&mut self, run_id: RunId, process: mpsc::UnboundedSender<Input>) {
-        self.rows
-            .insert(run_id.lease, RunningRow { job: run_id.job, process, orders: Cell::default() });
+        let (orders, started_at) = (Cell::default(), Instant::now());
+        self.rows.insert(run_id.lease, RunningRow { job: run_id.job, process, orders, started_at });
     }
 
     pub(crate) fn orders_of_row(&self, lease: LeaseId) -> Orders {
@@ -89,7 +93,8 @@ impl Inventory {
 
     /// Removes and returns a job of a shared process.
     pub(crate) fn end_row(&mut self, lease: LeaseId) -> Option<EndedRun> {
-        let RunningRow { job, orders, .. } = self.rows.remove(&lease)?;
+        let RunningRow { job, orders, started_at, .. } = self.rows.remove(&lease)?;
+        self.last_row_took = started_at.elapsed();
         Some(EndedRun {
             run_id: RunId { lease, job },
             has_process: false,
@@ -132,6 +137,14 @@ impl Inventory {
         self.was_last_run_short
             && !self.ended.is_empty()
             && newest.is_some_and(|run| now < run.started_at + SHORT_RUN_MAX)
+    }
+
+    /// Like [`Self::expects_more_results`], for the jobs of shared processes that take less than `short`.
+    pub(crate) fn expects_more_rows(&self, now: Instant, short: Duration) -> bool {
+        let newest = self.rows.values().next_back();
+        self.last_row_took < short
+            && !self.ended.is_empty()
+            && newest.is_some_and(|row| now < row.started_at + short)
     }
 
     /// Takes as many queued results as fit into one log entry, or `None` if there are none.

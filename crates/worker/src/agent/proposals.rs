@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::Agent;
 use super::phase::Phase;
-use crate::limits::RENEWAL_TRIES_PER_LEASE;
+use crate::limits::{RENEWAL_TRIES_PER_LEASE, SERIES_RESULT_DELAY_MAX};
 
 /// The kind of a proposal.
 #[derive(Debug)]
@@ -29,6 +29,7 @@ pub(super) enum Proposal {
     Finish {
         runs: Vec<Finished>,
         has_claim: bool,
+        sent: Instant,
     },
     Offer,
     Leave,
@@ -166,7 +167,8 @@ impl Agent {
             }
             // The claimed jobs arrive as updates.
             Proposal::Claim => {}
-            Proposal::Finish { runs, .. } => {
+            Proposal::Finish { runs, sent, .. } => {
+                self.in_flight.round_trip = sent.elapsed().min(SERIES_RESULT_DELAY_MAX);
                 self.inventory.forget(&runs);
                 self.disconnects.forget(&runs);
                 if let Reply::Finished { runs: results, .. } = reply {

@@ -190,6 +190,28 @@ async fn only_short_runs_of_a_backlog_are_delayed() {
 }
 
 #[tokio::test]
+async fn short_shared_jobs_of_a_backlog_share_a_report() {
+    for (round_trip, has_backlog, waits) in
+        [(LONG, true, true), (Duration::from_nanos(1), true, false), (LONG, false, false)]
+    {
+        let Fixture { agent, .. } = &mut fixture().await;
+        (agent.in_flight.round_trip, agent.in_flight.claim.hints.has_backlog) =
+            (round_trip, has_backlog);
+        for lease in [7, 8].map(LeaseId) {
+            let process = tokio::sync::mpsc::unbounded_channel().0;
+            agent.inventory.begin_row(RunId { lease, ..RUN_ID }, process);
+        }
+        let run_id = agent.inventory.end_row(LeaseId(7)).unwrap().run_id;
+        agent.inventory.report(run_id, Exit { cause: ExitCause::Own, code: 0, signal: None });
+
+        agent.report(Instant::now());
+        assert_eq!(agent.in_flight.is_finish, !waits, "{round_trip:?}, backlog: {has_backlog}");
+        agent.report(Instant::now() + round_trip);
+        assert!(agent.in_flight.is_finish, "a slow job holds the other result back");
+    }
+}
+
+#[tokio::test]
 async fn an_automatic_series_is_always_held_briefly() {
     let mut held_long = Vec::new();
     for case in ["reply", "lost reply", "resync", "lost reply, next claim"] {
@@ -244,7 +266,7 @@ async fn the_answer_for_results_also_answers_their_claim() {
         let Fixture { agent, .. } = &mut fixture().await;
         agent.renewed(Boottime::now());
         claim(agent, Instant::now());
-        let proposal = Proposal::Finish { runs: Vec::new(), has_claim: true };
+        let proposal = Proposal::Finish { runs: Vec::new(), has_claim: true, sent: Instant::now() };
         agent.on_proposal_result(ProposalResult { epoch: agent.phase.epoch(), proposal, result });
         assert!(!agent.in_flight.claim.is_sent());
         assert_eq!(agent.expects_jobs(), expects_jobs);

@@ -56,7 +56,8 @@ impl Agent {
         let may_claim =
             frees_slot && self.continues_streak(now) && !self.must_withhold(&Proposal::Claim);
         let claim = may_claim.then(|| self.begin_claim(now, true)).flatten();
-        let proposal = Proposal::Finish { runs: runs.clone(), has_claim: claim.is_some() };
+        let proposal =
+            Proposal::Finish { runs: runs.clone(), has_claim: claim.is_some(), sent: now };
         let command = Command::Finish { worker: self.me, epoch, runs, claim };
         self.propose(failpoint!("worker::work::finish"), proposal, command);
     }
