@@ -273,7 +273,7 @@ fn results_can_have_each_scope_of_a_claim() {
         let finish = Command::Finish { worker, epoch: Epoch(3), runs: vec![], claim: Some(scope) };
         let bytes = stamp(at, &encode_command(&finish));
         assert!(hex::encode(&bytes).contains(expected), "{}", hex::encode(&bytes));
-        assert_eq!(crate::level_of(&bytes), Ok(Level::new(10)));
+        assert_eq!(level_of(&bytes), Ok(Level::new(10)));
         assert_eq!(decode_proposal(&bytes), Ok((at, finish)));
     }
 }

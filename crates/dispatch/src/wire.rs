@@ -203,14 +203,16 @@ macro_rules! convert_entry {
     };
 }
 
-pub(crate) fn catalog(ActionCatalog { number, actions, has_more }: ActionCatalog) -> pb::Catalog {
+pub(crate) fn catalog(page: ActionCatalog) -> pb::Catalog {
+    let ActionCatalog { number, actions, has_more, has_newest_level } = page;
     let actions = actions.into_iter().map(convert_entry!(ActionCatalogEntry => pb::Listed));
-    pb::Catalog { number, actions: actions.collect(), has_more }
+    pb::Catalog { number, actions: actions.collect(), has_more, has_newest_level }
 }
 
-pub(crate) fn catalog_of(pb::Catalog { number, actions, has_more }: pb::Catalog) -> ActionCatalog {
+pub(crate) fn catalog_of(page: pb::Catalog) -> ActionCatalog {
+    let pb::Catalog { number, actions, has_more, has_newest_level } = page;
     let actions = actions.into_iter().map(convert_entry!(pb::Listed => ActionCatalogEntry));
-    ActionCatalog { number, actions: actions.collect(), has_more }
+    ActionCatalog { number, actions: actions.collect(), has_more, has_newest_level }
 }
 
 pub(crate) fn compacted(step: Compacted) -> pb::Compacted {

@@ -104,6 +104,8 @@ pub struct ActionCatalog {
     pub actions: Vec<ActionCatalogEntry>,
     /// Whether more pages follow.
     pub has_more: bool,
+    /// Whether the cluster's feature level excludes a rollback to the previous release.
+    pub has_newest_level: bool,
 }
 
 /// One declared action.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stint_consensus::Replica;
-use stint_core::{ActionName, Job, JobId, LeaseId, State, Stream, Subject, WorkerId};
+use stint_core::{ActionName, Job, JobId, LeaseId, Level, State, Stream, Subject, WorkerId};
 use stint_worker_api::{
     ActionCatalog, ActionCatalogEntry, Error, InputPage, NotificationContext, parent_key,
 };
@@ -44,8 +44,8 @@ pub(super) fn catalog(
         });
         let mut rest: Vec<_> = all.filter(|(name, ..)| name.as_str() > after).collect();
         rest.sort_by_key(|&(name, ..)| name);
-        let mut page =
-            ActionCatalog { number: state.declared_number(), ..ActionCatalog::default() };
+        let (number, has_newest_level) = (state.declared_number(), state.level() == Level::NEWEST);
+        let mut page = ActionCatalog { number, has_newest_level, ..ActionCatalog::default() };
         let (mut bytes, workflows) = (0, workflows_by_step(state));
         for (name, action, is_leaving) in rest {
             if bytes > CATALOG_BYTES_MAX {

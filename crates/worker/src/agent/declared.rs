@@ -26,7 +26,7 @@ use crate::config::accepts::Accepts;
 use crate::config::apply_default_user;
 use crate::config::containers::Containers;
 use crate::executors::notify::SendPolicy;
-use crate::isolation::Isolator;
+use crate::isolation::{Homes, Isolator};
 use crate::limits::{APPEND_RETRY_PAUSE, RECHECK_INTERVAL};
 use crate::requirements::{RequirementChecker, Verdict};
 
@@ -329,8 +329,9 @@ impl Agent {
         let (senders, scopes) = (self.declared.senders.clone(), self.declared.scopes.clone());
         self.declared.refresh_at = None;
         self.declared.refreshes.spawn(async move {
-            let known = if runs_declared { current } else { u64::MAX };
-            let catalog = if is_stale { Some(fetch(&cluster, known).await?) } else { None };
+            let (known, homes) =
+                (if runs_declared { current } else { u64::MAX }, &rules.isolator.homes);
+            let catalog = if is_stale { Some(fetch(&cluster, known, homes).await?) } else { None };
             let number =
                 catalog.as_ref().filter(|_| runs_declared).map_or(current, |all| all.number);
             let all = catalog.map(|catalog| catalog.actions);
@@ -390,8 +391,8 @@ impl Agent {
 
 /// Fetches all pages of the catalog. The result has the first page's catalog number, since later pages can
 /// only be newer. Returns `None`, after a pause, if the cluster does not respond.
-async fn fetch(cluster: &Cluster, known: u64) -> Option<ActionCatalog> {
-    let mut all = ActionCatalog { number: u64::MAX, actions: Vec::new(), has_more: true };
+async fn fetch(cluster: &Cluster, known: u64, homes: &Homes) -> Option<ActionCatalog> {
+    let mut all = ActionCatalog { number: u64::MAX, has_more: true, ..ActionCatalog::default() };
     while all.has_more {
         let after = all.actions.last().map_or_default(|last| last.name.clone());
         let Ok(page) = cluster.declared(known, after).await else {
@@ -399,6 +400,7 @@ async fn fetch(cluster: &Cluster, known: u64) -> Option<ActionCatalog> {
             return None;
         };
         (all.number, all.has_more) = (all.number.min(page.number), page.has_more);
+        homes.prepare_for_rollback(!page.has_newest_level);
         all.actions.extend(page.actions);
     }
     Some(all)

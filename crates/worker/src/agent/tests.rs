@@ -198,7 +198,7 @@ async fn short_shared_jobs_of_a_backlog_share_a_report() {
         (agent.in_flight.round_trip, agent.in_flight.claim.hints.has_backlog) =
             (round_trip, has_backlog);
         for lease in [7, 8].map(LeaseId) {
-            let process = tokio::sync::mpsc::unbounded_channel().0;
+            let process = mpsc::unbounded_channel().0;
             agent.inventory.begin_row(RunId { lease, ..RUN_ID }, process);
         }
         let run_id = agent.inventory.end_row(LeaseId(7)).unwrap().run_id;

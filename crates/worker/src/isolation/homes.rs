@@ -9,6 +9,7 @@ use std::io;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use parking_lot::Mutex;
@@ -69,6 +70,7 @@ pub(crate) struct Homes {
     /// The places of the records that have no mark, by key.
     opened: Mutex<BTreeMap<String, Arc<Place>>>,
     swept: Mutex<Swept>,
+    may_roll_back: AtomicBool,
 }
 
 /// The findings of the last sweep.
@@ -82,6 +84,11 @@ struct Swept {
 impl Homes {
     pub(super) fn new(data_dir: &Path, places: Places) -> Self {
         Self { dir: data_dir.join(JOBS), places: Arc::new(places), ..Self::default() }
+    }
+
+    /// Sets whether a new home also gets the path at which the previous release looks for it.
+    pub(crate) fn prepare_for_rollback(&self, is_possible: bool) {
+        self.may_roll_back.store(is_possible, Ordering::Relaxed);
     }
 
     /// Returns a path to the owner's place that only the worker can use. It may not exist yet.
@@ -116,8 +123,12 @@ impl Homes {
         }
         // Files in a home can have its old path, as a virtual environment does.
         let old = self.dir.join(&record.unmigrated).join(HOME);
+        let is_new = !place.join(HOME).exists();
+        if is_new && self.may_roll_back.load(Ordering::Relaxed) && !old.is_symlink() {
+            create_dir(&old)?;
+        }
         if is_real_dir(&old)
-            && !place.join(HOME).exists()
+            && is_new
             && !self.mark_of(&record.unmigrated).exists()
             && fs::rename(&old, place.join(HOME)).is_ok()
         {
@@ -235,6 +246,17 @@ mod tests {
         assert_eq!(sweep(106, &["kept", "back"]), [true; 3]);
         assert_eq!(sweep(107, &["kept"]), [true, true, false]);
         assert_eq!(sweep(114, &["kept"]), [true, false, false]);
+    }
+
+    #[test]
+    fn a_new_home_has_its_old_path_while_a_rollback_is_possible() {
+        for is_possible in [true, false] {
+            let dir = tempfile::tempdir().unwrap();
+            let homes = homes(dir.path());
+            homes.prepare_for_rollback(is_possible);
+            fs::write(homes.open(&record("new")).unwrap().dir.join("home/file"), "").unwrap();
+            assert_eq!(homes.dir.join("old/home/file").exists(), is_possible);
+        }
     }
 
     #[test]
