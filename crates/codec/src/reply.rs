@@ -3,7 +3,7 @@
 use prost::Message as _;
 use stint_core::{
     Accepted, CronKey, JobId, Level, MembersRefusal, Refusal, RemoteWorkerRefusal, Reply,
-    SecretRefusal, Span,
+    SecretRefusal,
 };
 use stint_proto::peer::v1 as pb;
 use stint_proto::peer::v1::answer::Answer as Wire;
@@ -30,7 +30,7 @@ pub fn encode_answer(answer: &Result<Reply, Refusal>) -> Vec<u8> {
         Ok(Reply::SubmittedAll(jobs)) => Wire::SubmittedAll(jobs.to_wire()),
         Ok(Reply::Bulk(jobs)) => Wire::Bulk(pb::BulkAnswers { jobs: jobs.to_wire() }),
         Ok(Reply::Numbered(all)) => Wire::Numbered(pb::ChildNumbers { numbers: all.clone() }),
-        Ok(Reply::StartAfter(wait)) => Wire::StartAfterMs(wait.as_ms()),
+        Ok(Reply::TooLate) => Wire::TooLate(true),
         Err(refusal) => Wire::Refusal(refusal.to_wire()),
     };
     pb::Answer { answer: Some(answer) }.encode_to_vec()
@@ -52,7 +52,7 @@ pub fn decode_answer(bytes: &[u8]) -> Decoded<Result<Reply, Refusal>> {
         Wire::SubmittedAll(answers) => Reply::SubmittedAll(from_wire(answers)?),
         Wire::Bulk(answers) => Reply::Bulk(from_wire(answers.jobs)?),
         Wire::Numbered(all) => Reply::Numbered(all.numbers),
-        Wire::StartAfterMs(wait) => Reply::StartAfter(Span::from_ms(wait)),
+        Wire::TooLate(_) => Reply::TooLate,
         Wire::Refusal(refusal) => return from_wire(refusal).map(Err),
     }))
 }

@@ -106,7 +106,7 @@ pub(crate) const FULL_DISK_GRACE: Duration = Duration::from_secs(5);
 /// Replicas accept 4 KiB on a full disk.
 pub(crate) const FULL_DISK_TAIL_BYTES: usize = 3 * 1024;
 
-/// How long a job under a rate may wait for its process without taking another turn. A commit varies as much.
+/// How long a job under a rate may wait for its process without asking the cluster again. A commit varies as much.
 pub(crate) const RATED_START_DELAY_MAX: Duration = Duration::from_millis(50);
 
 /// The pause before retrying a failed append of output.

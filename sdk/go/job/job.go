@@ -160,7 +160,7 @@ func ServeWith[T any](hooks Hooks, handler func(context.Context, Run) (T, error)
 	isWarm := os.Getenv("STINT_REUSE") != ""
 	os.Unsetenv("STINT_REUSE")
 	if isWarm {
-		awaitTurn()
+		awaitFirstJob()
 	}
 	ctx, _ := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	go printStacksWhenStopped(ctx)

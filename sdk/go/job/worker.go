@@ -1,6 +1,7 @@
 package job
 
 import (
+	"bufio"
 	"encoding/json"
 	"os"
 	"strconv"
@@ -20,16 +21,31 @@ type workerSocket struct {
 	messages *json.Decoder
 }
 
-// awaitTurn tells a worker that has asked for it that the code is loaded, and waits until the first job may begin.
-func awaitTurn() {
+// awaitFirstJob tells a worker that has asked for it that the code is loaded. If the worker gives the first job back, it
+// loads the variables of the next.
+func awaitFirstJob() {
 	if os.Getenv("STINT_READY") == "" {
 		return
 	}
 	os.Unsetenv("STINT_READY")
-	_, _ = os.Stdin.WriteString("ready\n") // After an error, the read fails too.
-	if _, err := os.Stdin.Read(make([]byte, 1)); err != nil {
+	// The worker sends nothing beyond the line that it is asked for, so the buffer can be dropped.
+	reader := bufio.NewReader(os.Stdin)
+	exchange := func(reply string) []byte {
+		_, _ = os.Stdin.WriteString(reply) // After an error, the read fails too.
+		line, err := reader.ReadBytes('\n')
+		if err != nil {
+			os.Exit(1)
+		}
+		return line
+	}
+	if string(exchange("ready\n")) == "\n" {
+		return
+	}
+	var variables map[string]*string
+	if json.Unmarshal(exchange("skip\n"), &variables) != nil {
 		os.Exit(1)
 	}
+	setVariables(variables)
 }
 
 // takeSocket takes the worker's socket off os.Stdin, so that the handler does not read it.

@@ -16,7 +16,7 @@ import { type Attempt, isShared, serveShared } from "./shared.js";
 import { Stop } from "./stop.js";
 import { flushTransports } from "./transports.js";
 import { ownActions } from "./undeclared.js";
-import { awaitTurn, nextJob, ResultWriter, withLargeValues } from "./worker.js";
+import { mayBegin, nextJob, ResultWriter, withLargeValues } from "./worker.js";
 
 export { NoRetry, RetryAfter, Snooze } from "./control.js";
 export * from "./definition.js";
@@ -66,7 +66,7 @@ export async function serve(handler: Handler | readonly ActionHandler[], hooks: 
 }
 
 async function serveInSequence(run: (job: Attempt) => Promise<number>, hasAfterHook: boolean): Promise<never> {
-  if (process.env.STINT_REUSE) awaitTurn();
+  if (process.env.STINT_REUSE && !mayBegin() && !nextJob("skip", "")) process.exit(0);
   const leftovers = process.env.STINT_REUSE ? new Leftovers() : undefined;
   delete process.env.STINT_REUSE;
   const stop = new Stop();

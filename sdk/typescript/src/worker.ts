@@ -41,19 +41,19 @@ export class ResultWriter {
   }
 }
 
-/** Tells a worker that has asked for it that the code is loaded, and waits until the first job may begin. */
-export function awaitTurn(): void {
-  if (!process.env.STINT_READY) return;
+/** Tells a worker that has asked for it that the code is loaded, and returns whether the first job may begin. */
+export function mayBegin(): boolean {
+  if (!process.env.STINT_READY) return true;
   delete process.env.STINT_READY;
   writeFileSync(0, "ready\n");
-  if (readLine() === undefined) process.exit(1);
+  return (readLine() ?? process.exit(1)) === "\n";
 }
 
 /**
  * Reports a job's outcome, and loads and returns the next job's variables, if there is one. It blocks, so that no timer
  * runs between two leases.
  */
-export function nextJob(code: number, result: string): Variables | undefined {
+export function nextJob(code: number | "skip", result: string): Variables | undefined {
   writeFileSync(0, result ? `${code}=${result}\n` : `${code}\n`);
   const line = readLine();
   if (line === undefined) return undefined;

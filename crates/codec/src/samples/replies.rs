@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use stint_core::{Accepted, Epoch, LeaseId, Refusal, Reply, Span};
+use stint_core::{Accepted, Epoch, LeaseId, Refusal, Reply};
 
 use super::{JOB, job};
 
@@ -21,7 +21,7 @@ pub(crate) fn reply_number(reply: &Reply) -> usize {
         Reply::SubmittedAll(_) => 9,
         Reply::Reconnected { .. } => 10,
         Reply::Numbered(_) => 11,
-        Reply::StartAfter(_) => 12,
+        Reply::TooLate => 12,
     }
 }
 
@@ -44,6 +44,6 @@ pub(crate) fn replies() -> Vec<Reply> {
         Reply::SubmittedAll([true, false].map(|is_new| Accepted { id: JOB, is_new }).into()),
         Reply::Reconnected { last_lease: LeaseId(7) },
         Reply::Numbered(vec![0, 2]),
-        Reply::StartAfter(Span::from_ms(200)),
+        Reply::TooLate,
     ]
 }

@@ -67,6 +67,8 @@ pub(crate) fn give_back(state: &mut State, events: &mut Events, id: JobId) {
         && !job.has_used_lease()
     {
         take_back(state, events, id, Status::Waiting);
+    } else if job.extra().series.is_none() && state.counts_late_starts(&job.spec.action) {
+        snooze(state, events, id, None);
     } else {
         lose(state, events, id, Loss::Shutdown);
     }
@@ -93,9 +95,12 @@ fn prepare_loss(state: &mut State, events: &mut Events, id: JobId) -> bool {
 }
 
 /// Ends the attempt of a job that has asked to run again after `delay`. It keeps its retries and its children.
-pub(crate) fn snooze(state: &mut State, events: &mut Events, id: JobId, delay: Span) {
-    let (delay, now) = (delay.min(limits::BACKOFF_MAX), state.now);
-    let Some(job) = end_run(state, id, AttemptEnd::Snoozed(delay)) else { return };
+/// Without a delay, it also keeps its place in the queue.
+pub(crate) fn snooze(state: &mut State, events: &mut Events, id: JobId, delay: Option<Span>) {
+    let (delay, now) = (delay.map(|it| it.min(limits::BACKOFF_MAX)), state.now);
+    let Some(job) = end_run(state, id, AttemptEnd::Snoozed(delay.unwrap_or_default())) else {
+        return;
+    };
     let (status, attempts) = (job.status, job.extra().attempt_count);
     let late = alarm::after_attempt(state, &job);
     drop(job);
@@ -106,7 +111,8 @@ pub(crate) fn snooze(state: &mut State, events: &mut Events, id: JobId, delay: S
     } else {
         let job = state.change(id, |job| {
             job.set_status(Status::Waiting, now);
-            job.extra_mut().snoozed_until = Some(now.plus(delay));
+            job.extra_mut().snoozed_until =
+                delay.map(|it| now.plus(it)).or(job.extra().snoozed_until);
             job.extra_mut().alarm = late;
         });
         let Some(job) = job else { return };

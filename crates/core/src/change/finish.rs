@@ -93,7 +93,7 @@ fn finish_one(state: &mut State, events: &mut Events, id: JobId, exit: Exit, is_
         ExitCause::LeaseLost => return attempt::lose(state, events, id, Loss::Outage),
         ExitCause::Interrupted => return attempt::lose(state, events, id, Loss::Interruption),
         ExitCause::Unstarted => return attempt::give_back(state, events, id),
-        ExitCause::Snooze(delay) => return attempt::snooze(state, events, id, delay),
+        ExitCause::Snooze(delay) => return attempt::snooze(state, events, id, Some(delay)),
         ExitCause::CouldNotStart(reason) => AttemptEnd::CouldNotStart(truncated(reason)),
         ExitCause::BadResult(reason) => AttemptEnd::BadResult(Detail::verbatim(&truncated(reason))),
     };

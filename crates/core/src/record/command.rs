@@ -421,7 +421,7 @@ pub enum ExitCause {
     Shutdown,
     /// The worker killed it, or never started it, because the lease had lapsed.
     LeaseLost,
-    /// The worker gives back a prefetched job that it has not started.
+    /// The worker gives back a job that it has not started: a prefetched one, or one that is too late for its rate.
     Unstarted,
     /// Its shared process crashed, was killed because of another job, or could not start.
     Interrupted,

@@ -67,8 +67,8 @@ pub enum Reply {
     SubmittedAll(Vec<Accepted>),
     /// The number of each submission in a [`crate::Command::NumberChildren`], in order.
     Numbered(Vec<u32>),
-    /// The time for which the run of a [`crate::Command::ReportLateStart`] must still wait.
-    StartAfter(crate::Span),
+    /// The job of a [`crate::Command::ReportLateStart`] must not begin, and its worker gives it back.
+    TooLate,
 }
 
 /// The result for one job of a batch.

@@ -212,26 +212,28 @@ impl Rate {
         (full_at_us, self.opens_at(full_at_us, now))
     }
 
-    /// Updates a bucket for a start that comes `delay` after its claim, and returns how long the start must wait.
-    ///
-    /// It takes another token, even from an empty bucket. A delay that adds less than one start, or a tenth, to the burst
-    /// only postpones the refill, since the job would otherwise wait much longer than it has.
+    /// Checks whether a bucket allows a start that comes `delay` after its claim.
+    pub(crate) fn allows_late(&self, full_at_us: u64, delay: Span, now: Timestamp) -> bool {
+        self.is_slight(delay) || self.starts_left(full_at_us, now) > 0
+    }
+
+    /// Like [`Self::take`], for such a start. After a slight delay, it only postpones the refill.
     pub(crate) fn take_late(
         &self,
         full_at_us: &mut u64,
         opens_at: &mut Option<Timestamp>,
         delay: Span,
         now: Timestamp,
-    ) -> Span {
-        let (interval_us, delay_us) = (self.interval_us(), delay.as_ms().saturating_mul(1_000));
-        let (cost_us, starts_at) = if delay_us / interval_us < (self.burst() / 10).max(1) {
-            (delay_us / self.burst(), None)
-        } else {
-            (interval_us, self.opens_at(*full_at_us, now))
-        };
+    ) {
+        let postponed_us = delay.as_ms().saturating_mul(1_000) / self.burst();
+        let cost_us = if self.is_slight(delay) { postponed_us } else { self.interval_us() };
         *full_at_us = full_at_us.saturating_add(cost_us).max(self.take(0, now).0);
         *opens_at = self.opens_at(*full_at_us, now).or(*opens_at);
-        starts_at.map_or_default(|at| at.since(now))
+    }
+
+    /// Checks whether a delay adds less than one start, or than a tenth, to the burst.
+    fn is_slight(&self, delay: Span) -> bool {
+        delay.as_ms().saturating_mul(1_000) / self.interval_us() < (self.burst() / 10).max(1)
     }
 
     /// Returns the time of the next token of an empty bucket.

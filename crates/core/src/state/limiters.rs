@@ -203,20 +203,24 @@ impl Limiters {
         }
     }
 
-    /// Counts a start that comes `delay` after its claim, and returns how long it must wait for the action's rates.
-    pub(crate) fn count_late_start(&mut self, action: &str, delay: Span, now: Timestamp) -> Span {
-        let mut wait = Span::default();
+    /// Checks whether the action's rates allow a start that comes `delay` after its claim.
+    pub(crate) fn allows_late_start(&self, action: &str, delay: Span, now: Timestamp) -> bool {
+        let mut all = self.of(action).iter().filter_map(|at| self.all.get(at));
+        all.all(|it| {
+            it.limit.rate.is_none_or(|rate| rate.allows_late(it.bucket.full_at_us, delay, now))
+        })
+    }
+
+    pub(crate) fn count_late_start(&mut self, action: &str, delay: Span, now: Timestamp) {
         for at in self.of_action.get(action).into_iter().flatten() {
             let Limiter { limit, bucket, .. } = self.all.get_mut(at).expect("its limiters exist");
             let Some(rate) = limit.rate else { continue };
             if let Some(opens_at) = bucket.opens_at {
                 self.opening.remove(&(opens_at, *at));
             }
-            wait =
-                wait.max(rate.take_late(&mut bucket.full_at_us, &mut bucket.opens_at, delay, now));
+            rate.take_late(&mut bucket.full_at_us, &mut bucket.opens_at, delay, now);
             self.opening.extend(bucket.opens_at.map(|opens_at| (opens_at, *at)));
         }
-        wait
     }
 
     /// Returns the earliest time at which an empty bucket gets a token.

@@ -78,10 +78,10 @@ pub(super) async fn run(
             (Source::New, None)
         };
         let (spare, warm) = (context.spare.generation(team), context.warm.generation(team));
-        if let Err(new) = await_turn(run, &source, orders).await {
-            source.release();
-            return Ok(new.exit_before_start());
-        }
+        let source = match unless_too_late(run, source, warm, orders).await {
+            Ok(source) => source,
+            Err(exit) => return Ok(exit),
+        };
         if let Some(started) = start_from(run, source, ticket.as_ref()).await? {
             break (started, ticket, spare, warm);
         }
@@ -122,27 +122,30 @@ pub(super) async fn run(
     .await)
 }
 
-/// Delays a job under a rate that has waited for `source`, unless that has yet to load.
-async fn await_turn(
+/// Returns `source`, or the exit of a job that has waited too long for it. A process that has yet to load asks later.
+async fn unless_too_late(
     run: &RunInputs,
-    source: &Source,
+    source: Source,
+    generation: Generation,
     orders: &mut watch::Receiver<Orders>,
-) -> Result<(), Orders> {
-    let Some(since) = run.context.rated_since else { return Ok(()) };
-    if matches!(source, Source::New) && reports_load(run) {
-        return Ok(());
+) -> Result<Source, Option<Exit>> {
+    let asks_later = matches!(source, Source::New) && reports_load(run);
+    let Some(since) = run.context.rated_since.filter(|_| !asks_later) else { return Ok(source) };
+    let answer = late_start::may_begin(&run.context, run.attempt.epoch, run.run_id(), since);
+    let exit = match orders::unless_stopped(Box::pin(answer), orders).await {
+        Ok(true) => return Ok(source),
+        Ok(false) => Some(late_start::GIVEN_BACK),
+        Err(new) => new.exit_before_start(),
+    };
+    if let Source::Warm(idle) = source {
+        run.context.warm.put(generation, *idle);
     }
-    let turn = late_start::turn(&run.context, run.attempt.epoch, run.run_id(), since);
-    tokio::select! {
-        waited = orders::unless_stopped(Box::pin(turn), orders) => waited,
-        // Only a job that has a process can be handed over.
-        _ = run.context.parking.requested() => Ok(()),
-    }
+    Err(exit)
 }
 
 /// Checks whether a new process is asked to say when it has loaded. For one that runs a single job, a rate counts its start.
 fn reports_load(run: &RunInputs) -> bool {
-    run.action.reuse > 1 || preload::is_enabled(&run.context, &run.action)
+    run.context.rated_since.is_some() && run.action.reuse > 1
 }
 
 /// Gives the job to the process of the previous job in its series. Returns `None` if that does not fit, and has been retired.
@@ -201,7 +204,9 @@ fn start(run: &Arc<RunInputs>, source: Source) -> Result<Option<Started>, NotSta
     let (invocation, result_file) = match prepare(run) {
         Ok(prepared) => prepared,
         Err(error) => {
-            source.release();
+            if let Source::Warm(idle) = source {
+                warm::retire(*idle);
+            }
             return Err(error);
         }
     };
@@ -255,6 +260,9 @@ fn start_new(
         NotStarted::NotReady(format!("cannot start the guardian process: {error}"))
     };
     let (pipes, write_ends) = Pipes::new(run.action.merges_stderr).map_err(start_error)?;
+    if reports_load(run) {
+        invocation.environment.insert(warm::READY_VARIABLE.to_owned(), "1".to_owned());
+    }
     let warm = (run.action.reuse > 0 || preloads).then(|| Warm::new(run, &invocation, &pipes));
     let (warm, input) = warm.transpose().map_err(start_error)?.unzip();
     let loading = preloads.then(|| Loading::new(run, &invocation, &pipes, &write_ends));
@@ -262,8 +270,6 @@ fn start_new(
     let files: Vec<_> = write_ends.into_iter().chain(input).collect();
     if preloads {
         invocation.environment.insert(preload::VARIABLE.to_owned(), "1".to_owned());
-    } else if run.context.rated_since.is_some() && reports_load(run) {
-        invocation.environment.insert(warm::READY_VARIABLE.to_owned(), "1".to_owned());
     }
     invocation.confinement.nice =
         invocation.confinement.nice.or_else(|| launch::default_nice(&run.context));

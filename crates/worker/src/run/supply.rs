@@ -46,15 +46,6 @@ pub(crate) struct Ticket {
     lease: LeaseId,
 }
 
-impl Source {
-    /// Retires the warm process of a job that does not start.
-    pub(crate) fn release(self) {
-        if let Self::Warm(idle) = self {
-            warm::retire(*idle);
-        }
-    }
-}
-
 impl Supply {
     pub(crate) fn new(generation: Generation) -> Self {
         Self {

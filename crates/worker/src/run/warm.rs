@@ -36,11 +36,14 @@ pub(crate) const VARIABLE: &str = "STINT_REUSE";
 /// The variable with the size of the largest result that a process may put in its reply, instead of the file.
 pub(crate) const INLINE_VARIABLE: &str = "STINT_INLINE_RESULT_BYTES";
 
-/// The variable that asks a process to send [`READY`] before its first job, and to wait for a newline.
+/// The variable that asks a process to send [`READY`] before its first job, and to wait for a newline or [`SKIP`].
 pub(crate) const READY_VARIABLE: &str = "STINT_READY";
 
 /// The reply of a process that has loaded its code.
 const READY: &[u8] = b"ready\n";
+
+/// The order not to run the first job, and the reply to it.
+const SKIP: &[u8] = b"skip\n";
 
 /// The reply of a process that has loaded its code and can fork.
 pub(super) const PRELOADED: &[u8] = b"preloaded\n";
@@ -52,8 +55,8 @@ pub(crate) struct Warm {
     retiring: Arc<Retiring>,
     socket: UnixStream,
     unsent: Vec<u8>,
-    /// The task that must end before `unsent` is written, if any.
-    pub(crate) turn: JoinSet<()>,
+    /// The task that decides whether the first job begins, if any. `unsent` waits for it.
+    pub(crate) may_begin: JoinSet<bool>,
     received: Vec<u8>,
     state: WarmState,
 }
@@ -202,7 +205,7 @@ impl Warm {
             retiring: Arc::clone(&run.context.retiring),
             socket: UnixStream::from_std(ours)?,
             unsent: Vec::new(),
-            turn: JoinSet::new(),
+            may_begin: JoinSet::new(),
             received: Vec::new(),
             state: WarmState::Working,
         };
@@ -255,7 +258,21 @@ impl Warm {
 
     /// Returns whether the reply says that the code is loaded, instead of ending the job.
     pub(crate) fn has_loaded(&self) -> bool {
-        self.received == PRELOADED || self.received == READY
+        self.received == PRELOADED || self.is_ready()
+    }
+
+    pub(crate) fn is_ready(&self) -> bool {
+        self.received == READY
+    }
+
+    pub(crate) fn has_skipped(&self) -> bool {
+        self.received == SKIP
+    }
+
+    /// Tells a process that is ready to wait for another job instead.
+    pub(crate) fn skip_first_job(&mut self) {
+        self.may_begin = JoinSet::new();
+        self.send(SKIP.to_vec());
     }
 
     /// Tells a process that has loaded to run its job itself.
@@ -285,7 +302,7 @@ impl Warm {
             retiring: Arc::clone(&context.retiring),
             socket,
             unsent,
-            turn: JoinSet::new(),
+            may_begin: JoinSet::new(),
             received,
             state,
         })
@@ -304,7 +321,9 @@ impl Warm {
     }
 
     async fn exchange(&mut self) -> io::Result<WarmState> {
-        self.turn.join_next().await;
+        if self.may_begin.join_next().await.is_some_and(|it| !it.unwrap_or(false)) {
+            self.skip_first_job();
+        }
         while !self.unsent.is_empty() {
             let count = self.socket.write(&self.unsent).await?;
             self.unsent.drain(..count);
@@ -335,6 +354,9 @@ impl Warm {
     }
 
     fn code(&self) -> Result<u8, String> {
+        if self.has_skipped() {
+            return Ok(0);
+        }
         if let Some((code, _)) = self.code_and_result() {
             return Ok(code);
         }

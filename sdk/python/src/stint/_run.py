@@ -91,7 +91,8 @@ def run_jobs(target: Program) -> int:
         if worker and is_awaited:
             worker.write(b"ready\n")
             worker.flush()
-            if not worker.readline():
+            answer = worker.readline()
+            if answer != b"\n" and not (answer and process.next_job(worker, b"skip")):
                 return 1
         print_stacks_on_sigterm()
         process.fail_early_exits()
@@ -106,7 +107,8 @@ def run_jobs(target: Program) -> int:
                 prepare_exit(work, code)
                 return code
             paused_at = time.monotonic()
-            if not is_intact or worker is None or not process.next_job(worker, code, result):
+            reply = b"%d=%s" % (code, result) if result else b"%d" % code
+            if not is_intact or worker is None or not process.next_job(worker, reply):
                 return code
             if process.uses_event_loop and time.monotonic() - paused_at > limits.WAKE_PAUSE_MIN:
                 runner.run(catch_up())
@@ -197,12 +199,12 @@ class Process:
         fits = len(result) <= int(self._variables.get("STINT_INLINE_RESULT_BYTES", 0)) and b"\n" not in result
         return will_reply and fits
 
-    def next_job(self, worker: io.BufferedRWPair, code: int, result: bytes) -> bool:
+    def next_job(self, worker: io.BufferedRWPair, reply: bytes) -> bool:
         """Reports the job's outcome and loads the next job's environment. Returns False if there is no next job."""
         flush_logs()
         sys.stdout.flush()
         sys.stderr.flush()
-        worker.write(b"%d=%s\n" % (code, result) if result else b"%d\n" % code)
+        worker.write(reply + b"\n")
         worker.flush()
         if not (line := worker.readline()):
             return False

@@ -59,3 +59,7 @@ pub const KEYS_SHOWN_MAX: usize = 10;
 
 /// The most jobs with keys that are examined to count those that could start.
 pub const STARTABLE_SCANNED_MAX: usize = 10_000;
+
+/// How often in a row a job returns to the queue for its rate. In a large fleet, each claim may find a process that has yet
+/// to load.
+pub const LATE_STARTS_MAX: usize = 3;

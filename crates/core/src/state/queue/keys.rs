@@ -195,19 +195,32 @@ impl Queue {
         }
     }
 
-    /// Counts a start that comes `delay` after its claim, and returns how long it must wait for the rates of its keys.
-    pub(crate) fn count_late_start(&mut self, job: &Job, delay: Span, now: Timestamp) -> Span {
-        let mut wait = Span::default();
+    /// Checks whether the rates of a job's keys allow a start that comes `delay` after its claim.
+    pub(crate) fn allows_late_start(&self, job: &Job, delay: Span, now: Timestamp) -> bool {
+        self.keys_of(job).all(|(limit, key)| {
+            limit.rate.is_none_or(|rate| rate.allows_late(key.full_at_us, delay, now))
+        })
+    }
+
+    pub(crate) fn has_held_key(&self, job: &Job, now: Timestamp) -> bool {
+        self.keys_of(job).any(|(_, key)| key.held_until > Some(now))
+    }
+
+    fn keys_of(&self, job: &Job) -> impl Iterator<Item = (&PerKey, KeyRecord)> {
+        self.keys.numbers_of(job).into_iter().filter_map(|(scope, number)| {
+            self.keys.scopes.get(&scope).map(|keyed| (&keyed.limit, keyed.key(number).record))
+        })
+    }
+
+    pub(crate) fn count_late_start(&mut self, job: &Job, delay: Span, now: Timestamp) {
         for (scope, number) in self.keys.numbers_of(job) {
             let Some(rate) = self.keys.scopes.get(&scope).and_then(|it| it.limit.rate) else {
                 continue;
             };
             self.change_key(&scope, number, |Key { record, .. }, _| {
-                let KeyRecord { full_at_us, opens_at, .. } = record;
-                wait = wait.max(rate.take_late(full_at_us, opens_at, delay, now));
+                rate.take_late(&mut record.full_at_us, &mut record.opens_at, delay, now);
             });
         }
-        wait
     }
 
     /// Keeps all jobs that share a key with this one from starting before `until`. `None` ends their holds.

@@ -85,7 +85,7 @@ impl Names {
                 };
                 answers.iter().map(describe).collect::<Vec<_>>().join(", ")
             }
-            Reply::StartAfter(wait) => format!("ok: start after {} ms", wait.as_ms()),
+            Reply::TooLate => "ok: too late".to_owned(),
             Reply::Numbered(numbers) => format!("ok: {numbers:?}"),
             Reply::SubmittedAll(jobs) => format!("ok: {} jobs", jobs.len()),
             Reply::Finished { runs: answers, .. } | Reply::Renewed(answers) => {

@@ -166,38 +166,98 @@ fn a_bucket_outlasts_a_rename_and_a_reset_of_time() {
     }
 }
 
+/// Tells the cluster that the process of a job is ready, and gives the job back if it may not begin.
+fn begins(cluster: &mut Cluster, job: JobId) -> bool {
+    let run = cluster.job(job).running_attempt().expect("it runs").clone();
+    let (worker, epoch, lease) = (run.worker, run.epoch, run.lease);
+    let may_begin = cluster.ok(Command::ReportLateStart { worker, epoch, job, lease }) == Reply::Ok;
+    if !may_begin {
+        cluster.end(job, ExitCause::Unstarted, 0, "");
+    }
+    may_begin
+}
+
+fn every(ms: u64) -> Rate {
+    Rate { count: NonZeroU32::MIN, per: Span::from_ms(ms), burst: Some(NonZeroU32::MIN) }
+}
+
 #[test]
-fn late_starts_take_the_next_tokens() {
-    // Five jobs are claimed 200 ms apart, and the last one just before their process has loaded.
-    for (burst, expected) in [(1, [200, 400, 600, 800, 0]), (100, [0; 5])] {
-        let burst = NonZeroU32::new(burst);
-        let rate = Some(Rate { count: NonZeroU32::MIN, per: Span::from_ms(200), burst });
-        let limits = ActionLimits { own: Limit { max_running: None, rate }, ..Default::default() };
-        for limit in
-            [own(WORK, PerKey { rate, ..hourly() }), rule(Rule::Limits(WORK.into(), limits))]
-        {
-            let mut cluster = Cluster::new();
-            cluster.declare(vec![limit]);
-            let jobs = [(); 5].map(|()| {
-                cluster.wait(200);
-                let job = cluster.start_for(WORK, "a");
-                assert_eq!(cluster.claimed_ids(), [job]);
-                job
-            });
-            let waits = jobs.map(|job| {
-                let run = cluster.job(job).running_attempt().expect("it runs").clone();
-                let (worker, epoch, lease) = (run.worker, run.epoch, run.lease);
-                cluster.ok(Command::ReportLateStart { worker, epoch, job, lease })
-            });
-            assert_eq!(waits, expected.map(|ms| Reply::StartAfter(Span::from_ms(ms))));
-            let next = cluster.start_for(WORK, "a");
-            cluster.wait(expected[3]);
-            assert_eq!(cluster.claimed_ids().is_empty(), expected[3] > 0);
-            cluster.wait(200);
-            cluster.claim();
-            assert_eq!(cluster.job(next).status, Status::Running);
+fn two_rates_hold_where_jobs_begin_after_any_load() {
+    for (load_ms, is_reversed) in (100..1_500).step_by(100).flat_map(|it| [(it, true), (it, false)])
+    {
+        let mut cluster = Cluster::new();
+        let limits = ActionLimits {
+            own: Limit { max_running: None, rate: Some(every(200)) },
+            per_key: Some(PerKey { rate: Some(every(500)), ..hourly() }),
+            ..Default::default()
+        };
+        cluster.declare(vec![rule(Rule::Limits(WORK.into(), limits))]);
+        let tenants = ["a", "b"].into_iter().cycle().take(8);
+        let jobs: Vec<_> = tenants.map(|it| (cluster.start_for(WORK, it), it)).collect();
+        let (mut loading, mut begun) = (Vec::new(), Vec::new());
+        for now in (0..6_000).step_by(100) {
+            if now == load_ms {
+                if is_reversed {
+                    loading.reverse();
+                }
+                let ready = std::mem::take(&mut loading).into_iter();
+                begun.extend(ready.filter(|it| begins(&mut cluster, *it)).map(|it| (now, it)));
+            }
+            for job in cluster.claimed_ids() {
+                if now < load_ms { loading.push(job) } else { begun.push((now, job)) }
+            }
+            cluster.wait(100);
+        }
+        assert_eq!(begun.len(), jobs.len(), "after {load_ms} ms");
+        for (tenant, gap_min) in [(None, 200), (Some("a"), 500), (Some("b"), 500)] {
+            let own =
+                begun.iter().filter(|(_, job)| tenant.is_none_or(|it| jobs.contains(&(*job, it))));
+            let times: Vec<u64> = own.map(|(at, _)| *at).collect();
+            assert!(times.is_sorted_by(|a, b| b - a >= gap_min), "{load_ms} {tenant:?}: {times:?}");
         }
     }
+}
+
+#[test]
+fn a_late_job_obeys_a_pause_or_hold_and_keeps_its_place() {
+    for is_pause in [true, false] {
+        let mut cluster = Cluster::new();
+        cluster.declare(vec![own(WORK, PerKey { rate: Some(every(200)), ..hourly() })]);
+        let [first, late, next] = [(); 3].map(|()| {
+            cluster.wait(200);
+            cluster.start_for(WORK, "a")
+        });
+        for job in [first, late] {
+            cluster.wait(200);
+            assert_eq!(cluster.claimed_ids(), [job]);
+        }
+        let (action, by, reason) = (WORK.into(), String::new(), String::new());
+        if is_pause {
+            cluster.ok(Command::PauseQueue { action, by, reason });
+        } else {
+            cluster.end(first, ExitCause::HoldKey(Span::from_ms(1_000)), 1, "");
+        }
+        assert!(!begins(&mut cluster, late));
+        cluster.ok(Command::ResumeQueue { action: WORK.into() });
+        cluster.wait(1_000);
+        assert_eq!(cluster.claimed_ids(), [late], "before {next}");
+    }
+}
+
+#[test]
+fn a_job_that_is_always_late_begins_in_the_end() {
+    let mut cluster = Cluster::new();
+    cluster.declare(vec![own(WORK, PerKey { rate: Some(every(200)), ..hourly() })]);
+    let job = cluster.start_for(WORK, "a");
+    let answers = [(); 4].map(|()| {
+        cluster.wait(200);
+        assert_eq!(cluster.claimed_ids(), [job]);
+        cluster.wait(200);
+        cluster.start_for(WORK, "a");
+        assert_eq!(cluster.claimed_ids().len(), 1);
+        begins(&mut cluster, job)
+    });
+    assert_eq!(answers, [false, false, false, true]);
 }
 
 #[test]

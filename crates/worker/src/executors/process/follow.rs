@@ -6,7 +6,7 @@ use std::time::Duration;
 use stint_core::{Exit, ExitCause, JobResult, LeaseId, Usage};
 use stint_guardian::wire::{ProcessExit, Termination};
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use super::fork::{self, Loading};
 use super::supervisor::{Interruption, Supervisor};
@@ -66,7 +66,7 @@ struct Finished {
     link: Link,
 }
 
-/// What became of a process at the boundary between two jobs of a series.
+/// What became of a process at the boundary between two jobs.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Link {
     None,
@@ -74,6 +74,19 @@ enum Link {
     Kept,
     /// It exited after the previous job, and never read this one.
     Broken,
+    /// It was told to skip its first job.
+    Skipped,
+}
+
+impl Link {
+    fn at_reply(warm: Option<&Warm>) -> Self {
+        if warm.is_some_and(Warm::has_skipped) { Self::Skipped } else { Self::None }
+    }
+
+    fn exit(self, outcome: RunOutcome, stop: &Stop) -> Exit {
+        let is_too_late = self == Self::Skipped && stop.cause() == ExitCause::Own;
+        if is_too_late { late_start::GIVEN_BACK } else { exit(outcome, stop) }
+    }
 }
 
 impl Finished {
@@ -149,7 +162,7 @@ impl ProcessRun<'_> {
         if let Some((exit, note)) = unstarted {
             return conclude(context, job_run_id, exit, note, result_file, lines, orders).await;
         }
-        let mut exit = exit(finished.outcome, &stop);
+        let mut exit = finished.link.exit(finished.outcome, &stop);
         report_usage(context, job_run_id.lease, usage, &mut earlier, out_of_memory);
         let cause = out_of_memory.map(str::to_owned).or_else(|| sandbox_note(&mut exit));
         let note = leftovers.into_iter().chain(cause).reduce(|a, b| format!("{a}; {b}"));
@@ -213,7 +226,7 @@ impl ProcessRun<'_> {
             is_expired,
             descendants: None,
             ended_by_itself,
-            link: Link::None,
+            link: Link::at_reply(self.warm.as_ref()),
         };
         if let Some(text) = self.warm.as_ref().and_then(Warm::inline_result) {
             self.running.result_file.inline = Some(text);
@@ -308,10 +321,10 @@ impl ProcessRun<'_> {
             match supervisor.supervise(self.warm.as_mut(), &mut self.stop, orders, lines).await {
                 Ok(ended) => return Some(ended),
                 Err(Interruption::Park(permit)) => self.park(permit).await?,
-                Err(Interruption::Loaded) => {
-                    Box::pin(self.move_to_fork()).await;
-                    self.take_turn();
+                Err(Interruption::Loaded) if self.warm.as_ref().is_some_and(Warm::is_ready) => {
+                    self.ask_to_begin();
                 }
+                Err(Interruption::Loaded) => Box::pin(self.move_to_fork()).await,
             }
         };
         let was_signaled = self.stop.cause() != ExitCause::Own;
@@ -339,13 +352,20 @@ impl ProcessRun<'_> {
         warm.begin_first_job();
     }
 
-    /// Delays a job under a rate whose process has just loaded. Its deadline is running, so it keeps half of the time left.
-    fn take_turn(&mut self) {
-        let Some((run, warm)) = self.inputs.zip(self.warm.as_mut()) else { return };
-        let Some(since) = run.context.rated_since else { return };
-        let turn = late_start::turn(&run.context, run.attempt.epoch, run.run_id(), since);
-        let left = self.stop.deadline().map_or(Duration::MAX, |at| at - Instant::now());
-        warm.turn.spawn(async move { timeout(left / 2, turn).await.unwrap_or_default() });
+    /// Lets a process that is ready run its first job, or skip it.
+    fn ask_to_begin(&mut self) {
+        self.loading = None;
+        let Some(warm) = &mut self.warm else { return };
+        warm.begin_first_job();
+        if self.stop.cause() != ExitCause::Own {
+            warm.skip_first_job();
+        } else if let Some(run) = self.inputs
+            && let Some(since) = run.context.rated_since
+        {
+            let answer =
+                late_start::may_begin(&run.context, run.attempt.epoch, run.run_id(), since);
+            warm.may_begin.spawn(answer);
+        }
     }
 
     async fn wait_for_background_processes(

@@ -57,6 +57,10 @@ impl<'a> Supervisor<'a> {
             let until = match stop.due(Instant::now()) {
                 Due::Nothing(until) => until,
                 Due::Terminate => {
+                    // A job that has had its SIGTERM must not begin.
+                    if let Some(warm) = warm.as_deref_mut().filter(|it| !it.may_begin.is_empty()) {
+                        warm.skip_first_job();
+                    }
                     self.process.terminate();
                     continue;
                 }

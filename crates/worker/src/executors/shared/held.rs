@@ -1,4 +1,4 @@
-//! Holds the jobs under a rate until their shared process has loaded, and each has had its turn.
+//! Holds the jobs under a rate until their shared process has loaded, and the cluster has said whether each may begin.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use crate::run::{Context, late_start};
 #[derive(Default)]
 pub(super) struct HeldRows {
     pub(super) rows: BTreeMap<LeaseId, NewRow>,
-    turns: JoinSet<LeaseId>,
+    answers: JoinSet<(LeaseId, bool)>,
     is_ready: watch::Sender<bool>,
 }
 
@@ -27,13 +27,12 @@ impl HeldRows {
             return Some(row);
         };
         let (lease, mut is_ready) = (row.run_id.lease, self.is_ready.subscribe());
-        let turn = late_start::turn(context, epoch, row.run_id, since);
+        let may_begin = late_start::may_begin(context, epoch, row.run_id, since);
         self.rows.insert(lease, row);
-        self.turns.spawn(async move {
+        self.answers.spawn(async move {
             // A process that hangs gets its jobs too, so that their deadlines end it.
             drop(timeout(CODE_LOAD_TIMEOUT, is_ready.wait_for(|it| *it)).await);
-            turn.await;
-            lease
+            (lease, may_begin.await)
         });
         None
     }
@@ -45,11 +44,12 @@ impl HeldRows {
         }
     }
 
-    /// Waits for the next job whose turn has come. Cancel safe.
-    pub(super) async fn next(&mut self) -> NewRow {
+    /// Waits for the next answer, and returns its job with whether that may begin. Cancel safe.
+    pub(super) async fn next(&mut self) -> (NewRow, bool) {
         loop {
-            if let Some(row) = self.rows.remove(&next(&mut self.turns).await) {
-                return row;
+            let (lease, may_begin) = next(&mut self.answers).await;
+            if let Some(row) = self.rows.remove(&lease) {
+                return (row, may_begin);
             }
         }
     }

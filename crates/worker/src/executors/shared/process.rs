@@ -26,6 +26,7 @@ use crate::output::Output;
 use crate::run::handle::{Descendants, clean_up, wait_until_gone};
 use crate::run::input::InputFiles;
 use crate::run::jobless::Jobless;
+use crate::run::late_start::GIVEN_BACK;
 use crate::run::parking::ParkPermit;
 use crate::run::start::Guardian;
 use crate::run::stop::Stop;
@@ -177,7 +178,12 @@ impl SharedProcess {
                         return End::Kill(format!("was killed, because it sent {what}"));
                     }
                 }
-                row = self.held.next() => self.start(table, &row, Instant::now()),
+                (row, may_begin) = self.held.next() => if may_begin {
+                    self.start(table, &row, Instant::now());
+                } else {
+                    let (lease, report) = (row.run_id.lease, Report::default());
+                    table.ended.push(EndedRow { lease, exit: Some(GIVEN_BACK), report });
+                },
                 done = next(&mut table.tasks) => table.on_done(done, Instant::now()),
                 outcome = outcome_of(&self.guardian, &table.context.records) => return End::Exited(outcome),
                 () = self.log.copy() => {}
