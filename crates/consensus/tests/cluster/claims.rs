@@ -1,18 +1,15 @@
 //! Tests the claim that accompanies a worker's results.
 
 use prost::Message as _;
-use stint_consensus::LogRetention;
 use stint_core::{ClaimScope, Command, Level, Reply, State, Status};
 use stint_proto::log::v1 as pb;
 use stint_test_replicas::{FakeWorker, LONG, exited, propose, read, submit};
 
-use crate::harness::{Cluster, timing, until};
+use crate::harness::{Cluster, until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn results_and_a_claim_are_one_entry_above_the_floor() {
-    let mut cluster = Cluster::prepare(timing(), LogRetention::default());
-    cluster.nodes[0].holds_level = true;
-    cluster.start_all().await;
+    let cluster = Cluster::held_at_floor().await;
     let number = cluster.follower().await;
     let replica = cluster.replica(number);
     let fake = FakeWorker::register(replica, LONG).await;

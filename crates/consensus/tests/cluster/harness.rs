@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime};
 
 use prost::Message as _;
 use stint_consensus::{LogRetention, Member, Replica, Timing, WallClock};
-use stint_core::{Job, WorkerId};
+use stint_core::{Command, Job, Level, WorkerId};
 use stint_proto::log::v1 as pb;
 use stint_storage::Store;
 use stint_test_replicas::{Node, RunningNode, id, line, poll_within, start_cluster, within};
@@ -80,6 +80,19 @@ impl Cluster {
         cluster.bootstrap().await
     }
 
+    /// Starts three replicas whose logs have the lowest feature level that serves. The first one holds it.
+    pub(crate) async fn held_at_floor() -> Self {
+        let mut cluster = Self::prepare(timing(), LogRetention::default());
+        let raise = stint_codec::encode_command(&Command::RaiseLevel { to: Level::FLOOR });
+        for number in 0..3 {
+            cluster.write_membership(number, &[&[0, 1, 2]]);
+            cluster.write_entry(number, 1, pb::entry::Payload::Proposal(raise.clone()));
+        }
+        cluster.nodes[0].holds_level = true;
+        cluster.start_all().await;
+        cluster
+    }
+
     async fn bootstrap(mut self) -> Self {
         self.running = start_cluster(&mut self.nodes, TIMEOUT).await.map(Some);
         self.leader().await;
@@ -98,13 +111,15 @@ impl Cluster {
         };
         let membership =
             pb::Membership { configs: sets.iter().map(voters).collect(), nodes: nodes.collect() };
-        let entry = pb::Entry {
-            log_id: Some(pb::LogId { leader: Some(pb::LeaderId::default()), index: 0 }),
-            payload: Some(pb::entry::Payload::Membership(membership)),
-        };
+        self.write_entry(number, 0, pb::entry::Payload::Membership(membership));
+    }
+
+    fn write_entry(&self, number: usize, index: u64, payload: pb::entry::Payload) {
+        let log_id = Some(pb::LogId { leader: Some(pb::LeaderId::default()), index });
+        let entry = pb::Entry { log_id, payload: Some(payload) };
         let store = self.open(number).expect("a store");
         let (written, is_written) = std::sync::mpsc::channel();
-        store.log.append(vec![(0, entry.encode_to_vec())], move |outcome| {
+        store.log.append(vec![(index, entry.encode_to_vec())], move |outcome| {
             written.send(outcome).expect("the receiver is alive");
         });
         is_written.recv().expect("an outcome").expect("storage works");
