@@ -66,7 +66,7 @@ struct Finished {
     link: Link,
 }
 
-/// What became of a process at the boundary between two jobs.
+/// The state of a process at the boundary between two jobs.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Link {
     None,
@@ -74,7 +74,7 @@ enum Link {
     Kept,
     /// It exited after the previous job, and never read this one.
     Broken,
-    /// It was told to skip its first job.
+    /// The worker made it skip its first job.
     Skipped,
 }
 
